@@ -82,11 +82,6 @@ area! {
         "an INSERT into a reference table runs on every shard and must do the same everywhere: no RAND \
          or UUID";
 
-    /// The shards would give their own account's value, and a prepared text is not rewritten.
-    PreparedSessionFunction = ER_UNSUPPORTED_PS, Unsupported, No:
-        "USER(), ROW_COUNT() and other session functions are not supported in a prepared INSERT into a \
-         table with rows on several shards; pass the value as a parameter";
-
     /// Its value is not one that the proxy knows.
     InsertSessionFunction = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this session function is not supported in an INSERT into a table with rows on several shards; \

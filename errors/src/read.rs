@@ -61,11 +61,10 @@ area! {
         "EXPLAIN of a statement on {table}, which has rows on several shards, takes no parameters, runs \
          under no locks, and is for reads, UPDATE and DELETE; use EXPLAIN SHARD";
 
-    /// Every shard would add the value of its own account or last statement. In a statement on one shard
-    /// these functions are replaced by the session's values.
+    /// The proxy counts the rows of several shards itself then, and sends them the statement unchanged.
     SessionFunction = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "session functions such as USER() in a statement on a table with rows on several shards are not \
-         supported yet; read the value first";
+        "session functions such as USER() in a read of several shards are not supported under \
+         sql_select_limit; say LIMIT in the statement";
 
     /// Each shard would set it to its last row.
     LastInsertId = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -90,13 +89,13 @@ area! {
 
     /// Sessions exclude each other only if all of them ask the same server.
     NamedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "GET_LOCK and the like are kept by one shard and cannot stand in a statement on tables of \
-         others; SELECT GET_LOCK(...) by itself";
+        "GET_LOCK and the like are kept by one shard, and can stand beside tables of others only in a plain \
+         read outside of a transaction; SELECT GET_LOCK(...) by itself";
 
     /// IS_USED_LOCK() gives a connection to the shard that keeps the lock, which is no session here.
     UsedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "IS_USED_LOCK() would give the number of a connection to a shard, not of a session; IS_FREE_LOCK() \
-         says whether a lock is free";
+        "IS_USED_LOCK() would give the number of a connection to a shard, not of a session; ask \
+         IS_USED_LOCK(...) = CONNECTION_ID(), or IS_USED_LOCK(...) IS NULL";
 
     /// information_schema of a shard knows that shard's objects.
     SchemaApart { one: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:

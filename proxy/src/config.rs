@@ -116,6 +116,9 @@ pub struct PoolConfig {
     pub gather_bytes_max: usize,
     /// Rows that one statement may copy between shards.
     pub gather_rows_max: u64,
+    /// Different values of one copied table by which rows of another are looked up; with more, the other is
+    /// copied by its own conditions alone.
+    pub gather_keys_max: usize,
     /// Bytes of a file that LOAD DATA LOCAL may bring into a table with rows on several shards; its rows wait
     /// on one of them until they go to theirs.
     pub load_bytes_max: u64,
@@ -185,6 +188,7 @@ impl Default for PoolConfig {
             pipeline_stall_ms: 1_000,
             gather_bytes_max: 256 << 20,
             gather_rows_max: 5_000_000,
+            gather_keys_max: 10_000,
             load_bytes_max: 4 << 30,
             connect_timeout_ms: 3_000,
             kill_timeout_ms: 3_000,

@@ -31,6 +31,7 @@ pub(crate) mod scatter;
 pub(crate) mod session_values;
 mod set;
 pub(crate) mod set_statement;
+pub(crate) mod sizes;
 mod snapshot;
 mod stage;
 pub(crate) mod stand_in;
@@ -58,6 +59,7 @@ use catalog::{Catalog, ShardId};
 use errors::{Cause, ClientError, ReadError, WriteError};
 use request::Request;
 use router::args::ParamRef;
+use router::plan::Target;
 use router::{Forward, Local, Operator, Plan, RouteContext, SessionFacts};
 use sql::ddl::Ddl;
 use sql::{Lexed, Statement};
@@ -350,6 +352,12 @@ pub(crate) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
     };
     if let Some(table) = show::definition::asked(s, run) {
         return Box::pin(show::definition::run(s, (shard, &table), run)).await;
+    }
+    if let (Target::Schema(need), Statement::Query) = (&f.target, &run.plan.statement) {
+        let tables = need.sized(run.catalog, &run.route_context(s).args);
+        if !tables.is_empty() && !run.wants_cursor() {
+            return Box::pin(sizes::run(s, shard, &tables, run)).await;
+        }
     }
     if matches!(run.plan.statement, Statement::Call | Statement::Other) {
         let text = (run.text, &run.lexed.tokens[..]);

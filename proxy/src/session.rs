@@ -40,6 +40,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use wire::caps::*;
 use wire::reply::OkPacket;
+use wire::session_state::StateEntry;
 
 pub(crate) use outcome::Outcome;
 pub(crate) use stop::{Done, Stop, err_packet};
@@ -154,6 +155,10 @@ impl Session {
                 settings.mode.no_backslash_escapes,
                 SERVER_STATUS_NO_BACKSLASH_ESCAPES,
             ),
+            (
+                settings.mode.ansi_quotes && self.worker.flavor.get().mariadb,
+                SERVER_STATUS_ANSI_QUOTES,
+            ),
         ];
         let set = flags.iter().filter(|(on, _)| *on);
         set.fold(0, |all, (_, flag)| all | flag)
@@ -171,7 +176,8 @@ impl Session {
         if self.io.capabilities & CLIENT_SESSION_TRACK != 0
             && let Some(db) = self.client.database.name()
         {
-            wire::session_state::put_database(&mut ok.session_state, db.as_bytes());
+            let changes = [StateEntry::Database(db.as_bytes()), StateEntry::Changed];
+            ok.session_state = self.client.settings.tracking.report(changes);
         }
         self.put_ok(ok, more);
     }

@@ -15,10 +15,12 @@ pub(crate) mod condition;
 pub mod dml;
 mod expression;
 pub mod facts;
+pub mod first_rows;
 mod from;
 pub mod information_schema;
 pub mod instance;
 mod items;
+pub mod link;
 pub mod origin;
 pub mod outline_text;
 mod pieces;
@@ -29,7 +31,7 @@ pub mod scope;
 pub mod unknown_call;
 
 use crate::Refusal;
-use crate::analyze::block::{Block, Place, Query};
+use crate::analyze::block::{Block, Body, Place, Query, QueryId};
 use crate::analyze::build::Builder;
 use crate::analyze::by_key::ByKey;
 use crate::analyze::calls::Call;
@@ -121,6 +123,20 @@ impl<'a> Analysis<'a> {
         out.facts.propagate();
         out.resolve();
         out
+    }
+
+    /// True if all of it has a meaning here, and none of it depends on how many rows a server has looked at.
+    pub fn is_read_exactly(&self) -> bool {
+        let counts = |c: &Call| c.function.is_some_and(|f| f.effects.counter);
+        self.is_understood && self.doubt.is_none() && !self.calls.iter().any(counts)
+    }
+
+    /// The block of a query that is one SELECT.
+    pub fn block_of(&self, query: QueryId) -> Option<&Block<'a>> {
+        match self.queries.get(query)?.body {
+            Body::Block(b) => self.blocks.get(b),
+            _ => None,
+        }
     }
 
     /// Notes why several shards cannot answer; the first reason stays.

@@ -170,6 +170,25 @@ impl Args<'_> {
         }
     }
 
+    /// A number of LIMIT or ORDER BY.
+    pub(crate) fn count(&self, source: Source) -> Option<u64> {
+        match source {
+            Source::Literal {
+                token,
+                negated: false,
+            } => {
+                let token = self.tokens.get(token as usize)?;
+                let raw = self.text.get(token.range())?;
+                std::str::from_utf8(raw).ok()?.parse().ok()
+            }
+            Source::Param(n) => match self.params.get(usize::from(n))? {
+                ParamRef::Int(n) => u64::try_from(*n).ok(),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
     /// The value as the statement has it, for messages; cut at 64 characters.
     pub fn show(&self, source: Source) -> String {
         match source {

@@ -17,7 +17,17 @@ pub fn replaced(
     text: &[u8],
     tokens: &[Token],
 ) -> Vec<(Range<usize>, String)> {
-    let is_it = |name: &str| name.eq_ignore_ascii_case(TABLE).then_some(());
+    in_place_of((TABLE, VISIBLE), database, text, tokens)
+}
+
+/// The same for any table of information_schema, and a query in parentheses.
+pub(crate) fn in_place_of(
+    (table, query): (&str, &str),
+    database: Option<&str>,
+    text: &[u8],
+    tokens: &[Token],
+) -> Vec<(Range<usize>, String)> {
+    let is_it = |name: &str| name.eq_ignore_ascii_case(table).then_some(());
     let found = find_names((database, "information_schema"), text, tokens, is_it);
     let place = |(range, (), role): (Range<usize>, (), NameRole)| {
         let (first, last) = (tokens.get(range.start)?, tokens.get(range.end - 1)?);
@@ -25,8 +35,8 @@ pub fn replaced(
         let own = quote_name(&name_of(text, *last)?);
         let with = match role {
             NameRole::OfColumn => own,
-            NameRole::Aliased => VISIBLE.to_string(),
-            NameRole::Plain => format!("{VISIBLE} AS {own}"),
+            NameRole::Aliased => query.to_string(),
+            NameRole::Plain => format!("{query} AS {own}"),
         };
         Some((first.start as usize..last.end as usize, with))
     };

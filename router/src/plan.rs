@@ -72,6 +72,8 @@ pub struct List {
     pub home: ShardId,
     /// Other shards with objects of the database that the home does not have.
     pub others: Vec<ShardId>,
+    /// The database, for SHOW TABLE STATUS of one with sharded tables, whose sizes are added up.
+    pub sizes_of: Option<String>,
 }
 
 impl List {

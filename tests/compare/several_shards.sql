@@ -50,7 +50,7 @@ SELECT o.id, u.name FROM o LEFT JOIN u ON u.id = o.u_id WHERE u.id IS NULL ORDER
 SELECT a.id, b.id FROM u a JOIN u b ON a.name = b.name AND a.id < b.id ORDER BY 1, 2
 SELECT c.name, COUNT(u.id) FROM city c LEFT JOIN u ON u.city = c.id GROUP BY c.id, c.name ORDER BY c.id
 SELECT u.id, c.name FROM u RIGHT JOIN city c ON c.id = u.city ORDER BY c.id, u.id
-SELECT l.id, u.name FROM lone l JOIN u ON u.id = l.u_id ORDER BY l.id
+SELECT l.id, u.name FROM lone l JOIN u ON u.id = l.u_id ORDER BY l.id /* any join order */
 SELECT l.id, o.id FROM lone l LEFT JOIN o ON o.u_id = l.u_id ORDER BY 1, 2
 SELECT COUNT(*) FROM u CROSS JOIN lone
 SELECT * FROM u NATURAL JOIN lone ORDER BY id
@@ -200,3 +200,26 @@ SELECT u.id FROM u JOIN nothing ON nothing.id = u.id
 INSERT INTO tmp1 (id) SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1)
 DROP TEMPORARY TABLE tmp1
 SELECT u.id FROM u JOIN tmp1 ON tmp1.id = u.id
+-- JSON_TABLE beside rows of one shard and of several.
+CREATE TABLE doc (id INT PRIMARY KEY, body JSON, n BIGINT) COMMENT 'shard by hash(id)'
+INSERT INTO doc VALUES (1, '[1, 4]', 0), (2, '[]', 0), (4, '[2, 5, 9]', 0), (5, NULL, 0)
+SELECT d.id, j.v FROM doc d, JSON_TABLE(d.body, '$[*]' COLUMNS (v INT PATH '$')) j ORDER BY 1, 2
+SELECT j.i, j.v FROM doc d, JSON_TABLE(d.body, '$[*]' COLUMNS (i FOR ORDINALITY, v VARCHAR(5) PATH '$')) j WHERE d.id = 4 ORDER BY 1
+SELECT COUNT(*), COUNT(d.id) FROM JSON_TABLE('[1, 3, 4]', '$[*]' COLUMNS (id INT PATH '$')) j LEFT JOIN doc d ON d.id = j.id
+SELECT COUNT(*), SUM(j.v) FROM doc d JOIN JSON_TABLE(JSON_ARRAY(d.id, 2), '$[*]' COLUMNS (v INT PATH '$')) j
+SELECT COUNT(*) FROM doc d, JSON_TABLE(d.body, '$[*]' COLUMNS (v INT PATH '$')) j, doc e WHERE d.id = 4 AND e.id = j.v
+-- Values of the session on several shards.
+UPDATE doc SET n = 1 WHERE id < 5
+UPDATE doc SET n = ROW_COUNT() + id
+sorted: SELECT id, n, CONNECTION_ID() > 0, CONNECTION_ID() IS NULL, ROW_COUNT() = 4 four FROM doc
+SELECT id FROM doc ORDER BY id, CONNECTION_ID()
+-- Named locks beside rows of several shards.
+sorted: SELECT id, GET_LOCK(CONCAT('doc', id), 0) FROM doc WHERE id > 1
+SELECT id, IS_FREE_LOCK(CONCAT('doc', id)), IS_USED_LOCK(CONCAT('doc', id)) = CONNECTION_ID() FROM doc ORDER BY id
+SELECT IS_USED_LOCK('doc1') IS NULL, CONNECTION_ID() = IS_USED_LOCK('doc4')
+sorted: SELECT RELEASE_LOCK(CONCAT('doc', id)) FROM doc WHERE id = 4
+sorted: SELECT RELEASE_ALL_LOCKS()
+-- A name means an invisible column of its own query before one of the query around.
+CREATE TABLE unseen (k INT PRIMARY KEY, n BIGINT INVISIBLE) COMMENT 'shard by hash(k)'
+INSERT INTO unseen (k, n) VALUES (70, 70), (71, 1)
+SELECT COUNT(*) FROM doc WHERE EXISTS (SELECT 1 FROM unseen WHERE k = n)

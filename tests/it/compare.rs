@@ -231,8 +231,9 @@ impl Pair {
             // Which of several rows is in the way first.
             (true, Seen::Error(1062, ..)) => matches!(ours, Seen::Error(1062, ..)),
             (true, _) => ours.without_chance_on_mysql() == theirs.without_chance_on_mysql(),
-            // Whether a derived table is one of its own when it runs decides what its columns remember.
-            (false, _) if sql.contains("FROM (SELECT") => {
+            // Whether a derived table is one of its own when it runs decides what its columns remember. So
+            // does the order of a join, which a server chooses by the numbers of rows; copies have fewer.
+            (false, _) if sql.contains("FROM (SELECT") || sql.contains("any join order") => {
                 ours.without_keys() == theirs.without_keys()
             }
             (false, _) => ours == theirs,

@@ -487,6 +487,24 @@ fn clients_are_told_of_settings_that_drivers_decode_by() {
         "SET character_set_results = NULL",
         "SET character_set_results = latin1, character_set_client = latin2",
         "SET @x = 1",
+        // As MariaDB's connectors begin.
+        "SET session_track_system_variables = CONCAT(@@global.session_track_system_variables, ',tx_isolation')",
+        "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+        "SET tx_isolation = 3, time_zone = '+01:00', unique_checks = 0",
+        "SET session_track_system_variables = 'sql_mode,unique_checks'",
+        "SET sql_mode = 'ansi_quotes', unique_checks = 1, time_zone = '+02:00'",
+        "SET sql_mode = DEFAULT",
+        "SET session_track_system_variables = ''",
+        "SET NAMES utf8mb4",
+        "USE information_schema",
+        "SET session_track_schema = OFF",
+        "USE information_schema",
+        "SET session_track_state_change = ON",
+        "SET @x = 2",
+        "SET NAMES latin1",
+        "DO 1",
+        "SET session_track_state_change = DEFAULT, session_track_system_variables = DEFAULT",
+        "SET NAMES utf8mb4",
     ];
     let told = [shared().port, plain().shard_port].map(|port| {
         let mut r = Raw::log_in_with(port, able, 45);

@@ -150,6 +150,28 @@ async fn mysql_shards_answer_together() {
     crate::schemas::on_mysql(ours, connect(servers[2].port).await).await;
 }
 
+#[tokio::test]
+async fn mysql_shards_copy_what_is_needed() {
+    let dir = crate::folder::Folder::new("mysql-reduction");
+    let mut servers = Vec::new();
+    for _ in 0..3 {
+        servers.push(MySql::start(&dir, &[]).await);
+    }
+    let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
+    let config = users() + crate::reduction::LIMITS;
+    let proxy = Configured::start("mysql-reduction-proxy", &shards, &config);
+    let ours = || connect_as(proxy.port, "sha2", PASSWORD);
+    crate::reduction::copies_less_than_a_table(ours().await).await;
+    for seed in crate::random::seeds().take(3) {
+        crate::reduction::random::compare(seed, ours().await, connect(servers[2].port).await).await;
+    }
+    let mut c = ours().await;
+    c.query_drop("CREATE DATABASE sized; USE sized")
+        .await
+        .unwrap();
+    crate::sizes::are_added_up(&mut c).await;
+}
+
 async fn a_shard_of_another_kind_is_not_used(other: &MySql) {
     let mut shards = crate::configured::servers_of(crate::cluster::plain(), 1);
     shards.push(shard(other));

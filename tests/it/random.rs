@@ -66,7 +66,8 @@ impl Rng {
     }
 }
 
-fn statements() -> usize {
+/// Statements of each seed in this run.
+pub fn statements() -> usize {
     let text = std::env::var("SHARDWRIGHT_RANDOM_STATEMENTS").ok();
     text.map_or(STATEMENTS, |t| t.parse().unwrap())
 }

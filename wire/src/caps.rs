@@ -69,3 +69,5 @@ pub const SERVER_PS_OUT_PARAMS: u16 = 0x1000;
 pub const SERVER_STATUS_IN_TRANS_READONLY: u16 = 0x2000;
 /// The OK packet has session state information.
 pub const SERVER_SESSION_STATE_CHANGED: u16 = 0x4000;
+/// MariaDB: sql_mode has ANSI_QUOTES.
+pub const SERVER_STATUS_ANSI_QUOTES: u16 = 0x8000;

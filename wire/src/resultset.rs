@@ -77,14 +77,38 @@ impl ResultSet {
         for (i, (column, value)) in self.columns.iter().zip(row).enumerate() {
             match value {
                 None => out[at + (i + 2) / 8] |= 1 << ((i + 2) % 8),
-                Some(v) if column.kind == column_type::LONGLONG => {
-                    let n = v
-                        .parse::<i64>()
-                        .unwrap_or_else(|_| v.parse().unwrap_or(0u64) as i64);
-                    out.extend_from_slice(&n.to_le_bytes());
-                }
-                Some(v) => put_lenenc_bytes(out, v.as_bytes()),
+                Some(v) => put_binary_value(out, column.kind, v),
             }
         }
+    }
+}
+
+/// A value as a binary row has it, from the text that a text row has.
+fn put_binary_value(out: &mut Vec<u8>, kind: u8, text: &str) {
+    use column_type as t;
+    let whole = || text.parse::<i128>().unwrap_or(0).to_le_bytes();
+    match kind {
+        t::TINY => out.push(whole()[0]),
+        t::SHORT | t::YEAR => out.extend_from_slice(&whole()[..2]),
+        t::LONG | t::INT24 => out.extend_from_slice(&whole()[..4]),
+        t::LONGLONG => out.extend_from_slice(&whole()[..8]),
+        t::FLOAT => out.extend(text.parse().unwrap_or(0f32).to_le_bytes()),
+        t::DOUBLE => out.extend(text.parse().unwrap_or(0f64).to_le_bytes()),
+        t::DATE | t::DATETIME | t::TIMESTAMP => {
+            let (moment, fraction) = text.split_once('.').unwrap_or((text, ""));
+            let mut parts = moment.split(['-', ' ', ':']);
+            let mut next = || parts.next().and_then(|p| p.parse().ok()).unwrap_or(0u16);
+            // Its length, the year, a byte each from month to second, and microseconds.
+            out.push(11);
+            out.extend(next().to_le_bytes());
+            out.extend((0..5).map(|_| next() as u8));
+            out.extend(
+                format!("{fraction:0<6}")
+                    .parse()
+                    .unwrap_or(0u32)
+                    .to_le_bytes(),
+            );
+        }
+        _ => put_lenenc_bytes(out, text.as_bytes()),
     }
 }

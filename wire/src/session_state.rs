@@ -4,6 +4,7 @@
 //! with `session_track_system_variables` and its relatives.
 
 use crate::read::{Malformed, Reader, put_lenenc_bytes};
+use std::sync::Arc;
 
 const SYSTEM_VARIABLES: u8 = 0;
 const SCHEMA: u8 = 1;
@@ -56,32 +57,63 @@ pub fn is_there_and_back(raw: &[u8], database: Option<&str>) -> bool {
     entries(raw).is_ok_and(|list| !list.is_empty() && list.iter().all(harmless))
 }
 
-/// Variables that clients are told of.
-const FOR_CLIENTS: [&[u8]; 5] = [
-    b"autocommit",
-    b"character_set_client",
-    b"character_set_connection",
-    b"character_set_results",
-    b"time_zone",
-];
+/// Variables that servers report unless they are asked for others.
+const DEFAULT_VARIABLES: &str =
+    "autocommit,character_set_client,character_set_connection,character_set_results,time_zone";
 
-/// What a client that asked for nothing is told of the changes that a server reported.
-pub fn for_client(raw: &[u8]) -> Result<Vec<u8>, Malformed> {
-    let mut out = Vec::new();
-    for entry in entries(raw)? {
-        match entry {
-            StateEntry::Variable(name, value) if FOR_CLIENTS.contains(&name) => {
-                put_variable(&mut out, name, value);
-            }
-            StateEntry::Database(name) => put_database(&mut out, name),
-            StateEntry::Variable(..) | StateEntry::Changed => {}
+/// Which changes a client wants reported.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tracking {
+    /// session_track_system_variables, if the client has set it: names with commas between them, or a star.
+    pub variables: Option<Arc<str>>,
+    /// session_track_schema.
+    pub schema: bool,
+    /// session_track_state_change.
+    pub state_change: bool,
+}
+
+impl Default for Tracking {
+    fn default() -> Self {
+        Self {
+            variables: None,
+            schema: true,
+            state_change: false,
         }
     }
-    Ok(out)
+}
+
+impl Tracking {
+    /// True if the client asked for a system variable.
+    pub fn has(&self, variable: &[u8]) -> bool {
+        let names = self
+            .variables
+            .as_deref()
+            .unwrap_or(DEFAULT_VARIABLES)
+            .split(',');
+        names
+            .map(str::trim)
+            .any(|n| n == "*" || n.as_bytes().eq_ignore_ascii_case(variable))
+    }
+
+    /// The session state of an OK packet with those of some changes that the client asked for.
+    pub fn report<'a>(&self, changes: impl IntoIterator<Item = StateEntry<'a>>) -> Vec<u8> {
+        let mut out = Vec::new();
+        for entry in changes {
+            match entry {
+                StateEntry::Variable(name, value) if self.has(name) => {
+                    put_variable(&mut out, name, value)
+                }
+                StateEntry::Database(name) if self.schema => put_database(&mut out, name),
+                StateEntry::Changed if self.state_change => out.extend([STATE_CHANGE, 1, b'1']),
+                _ => {}
+            }
+        }
+        out
+    }
 }
 
 /// Appends that the database changed.
-pub fn put_database(out: &mut Vec<u8>, database: &[u8]) {
+fn put_database(out: &mut Vec<u8>, database: &[u8]) {
     let mut inner = Vec::new();
     put_lenenc_bytes(&mut inner, database);
     out.push(SCHEMA);
@@ -89,7 +121,7 @@ pub fn put_database(out: &mut Vec<u8>, database: &[u8]) {
 }
 
 /// Appends that a system variable changed.
-pub fn put_variable(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
+fn put_variable(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     let mut inner = Vec::new();
     put_lenenc_bytes(&mut inner, name);
     put_lenenc_bytes(&mut inner, value);
@@ -131,7 +163,7 @@ mod tests {
         assert!(is_there_and_back(trigger, Some("shop")) && !is_there_and_back(trigger, None));
         // So says MariaDB when a connection reads a trigger for the first time.
         assert!(is_there_and_back(b"\x02\x011", None) && !is_there_and_back(b"", None));
-        let told = for_client(&raw).unwrap();
+        let told = Tracking::default().report(entries(&raw).unwrap());
         assert_eq!(entries(&told).unwrap(), read);
     }
 

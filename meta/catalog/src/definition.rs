@@ -54,6 +54,14 @@ pub struct Column {
     pub auto_increment: bool,
 }
 
+impl Column {
+    /// The first word of its type: `bigint` of `bigint(20) unsigned`.
+    pub fn base_type(&self) -> &str {
+        let mut words = self.data_type.split(|c: char| !c.is_ascii_alphanumeric());
+        words.next().unwrap_or_default()
+    }
+}
+
 /// How a generated column comes to its value.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Generated {

@@ -1,15 +1,13 @@
 //! Temporary tables beside rows of other shards. They live on one connection of the session: what a condition
 //! reads from them alone becomes values in the statement; else the rows of the others are copied there.
 
-use super::gather::scratch::{Scratch, keep_out_of_the_log};
-use super::gather::{self, fill};
+use super::gather::on_session;
 use super::planned_text::PlannedText;
 use super::{Run, one, statement};
 use crate::session::branch::Branch;
-use crate::session::waiting::unless_ended;
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{Done, Session, Stop};
 use catalog::{ShardId, TableName};
-use errors::{AvailabilityError, Cause, NameError, ReadError};
+use errors::{Cause, NameError, ReadError};
 use router::Refusal;
 use router::names::named;
 use router::plan::gather::gather_of;
@@ -51,14 +49,10 @@ pub(super) async fn run(
         return Ok(Some(Box::pin(again(s, &text, run)).await));
     }
     let table = name.to_string();
-    // Rows are read over other connections: these see nothing of a transaction, and wait for its locks.
-    let is_free = s.client.settings.autocommit
-        && !s.branches.in_transaction()
-        && s.branches.locked().next().is_none();
     if run.wants_cursor() {
         return Err(ReadError::Cursor.into());
     }
-    match is_free && changes_no_other(s, run) {
+    match on_session::is_possible(s) && changes_no_other(s, run) {
         true => Ok(Some(on_connection(s, home, run).await)),
         false => Err(ReadError::BesideTemporary { table }.into()),
     }
@@ -268,34 +262,5 @@ async fn on_connection(s: &mut Session, home: ShardId, run: Run<'_>) -> Done {
     let gather = gather_of(ctx, query, &lexed)?;
     let mut route = gather.route(&run.route_context(s))?;
     route.scratch = home;
-    let conn = s.branches.held(home)?.conn()?;
-    keep_out_of_the_log(conn, &s.worker, home).await?;
-    let lost = AvailabilityError::Disconnected;
-    let branch = s.branches.take(home).ok_or(lost)?;
-    // Until it is back, the session has lost what it has there.
-    let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
-    let mut scratch = Scratch::of_session(s, branch)?;
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let filling = fill::all(
-        worker,
-        client,
-        branches,
-        &mut scratch,
-        (&route, run.bound),
-        None,
-    );
-    // Who ends it in the middle ends the connection with it.
-    let filled = unless_ended(worker, &s.io, &client.info, filling).await?;
-    let done = match filled {
-        Ok(_) => gather::answer(s, &mut scratch, run).await,
-        Err(stop) => Err(stop),
-    };
-    if let Some(branch) = scratch.give_back(&s.worker).await {
-        s.branches.put(branch);
-        s.branches.lost_locks = had_lost;
-    }
-    done.map(|outcome| Outcome {
-        shards: route.shards(),
-        ..outcome
-    })
+    on_session::run(s, &route, run).await
 }

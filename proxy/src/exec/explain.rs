@@ -2,7 +2,6 @@
 //! what it is sent, with its shard's name in a last column. Where the statement's values lead to one shard,
 //! that one answers as always.
 
-use super::gather::fill::select_of;
 use super::planned_text::PlannedText;
 use super::{Run, any_shard, one};
 use crate::session::waiting::Ending;
@@ -10,7 +9,8 @@ use crate::session::{Done, Session, Stop};
 use crate::show;
 use catalog::{Catalog, ShardId};
 use errors::ReadError;
-use router::plan::gather::{Copied, GatherRoute};
+use router::plan::gather::GatherRoute;
+use router::plan::gather::schedule::TableRead;
 use router::traits::is_word;
 use router::{Operator, Plan};
 use wire::column::ResultColumn;
@@ -86,11 +86,8 @@ fn parts(operator: &Operator, text: &[u8], catalog: &Catalog) -> Vec<Part> {
 
 /// How rows are read that are copied. The statement itself then runs on the copies.
 fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
-    let part = |copied: &Copied| {
-        if copied.table.computed().is_some() {
-            // A view, from copies of its tables.
-            return None;
-        }
+    let part = |read: TableRead<'_>| {
+        let copied = read.copied;
         let table = catalog.tables.get(&copied.table.name)?;
         let columns = table.definition.columns.iter().map(|c| c.name.clone());
         let mut columns: Vec<String> = columns.filter(|c| copied.table.keeps(c)).collect();
@@ -98,11 +95,11 @@ fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
             let first = table.definition.columns.first()?;
             columns.push(first.name.clone());
         }
-        let text = select_of(&copied.table.name, &columns, copied.filter.as_ref());
+        let text = read.select(&columns);
         let shards = copied.shards.to_vec();
         Some(Part { shards, text })
     };
-    route.tables.iter().filter_map(part).collect()
+    route.reads().filter_map(part).collect()
 }
 
 /// Adds what a shard says of a text.

@@ -6,10 +6,13 @@
 
 pub(crate) mod definition;
 pub(super) mod fill;
+pub(super) mod on_session;
+mod reduce;
 pub(super) mod request;
 pub(super) mod scratch;
 pub(super) mod source;
 
+use super::all_or_nothing::all_or_nothing;
 use super::relay::{RelayEnd, RelayError, RelayOptions};
 use super::{Run, one, user_variables};
 use crate::session::outcome::{Conditions, Path};
@@ -21,38 +24,21 @@ use router::plan::gather::GatherRoute;
 use scratch::Scratch;
 use shard::ServerConn;
 
+/// Savepoint around a locking read, where the client has a transaction open.
+const SAVEPOINT: &str = "__shardwright_gather";
+
 /// Gathers the rows and runs the statement on them.
 pub(super) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> Done {
+    if run.plan.traits.named_locks {
+        return Box::pin(on_session::with_named_locks(s, route, run)).await;
+    }
     let mut scratch = Scratch::open(s, route.scratch, run.plan.traits).await?;
-    let gathered = {
-        let Session {
-            worker,
-            io,
-            client,
-            branches,
-            ..
-        } = s;
-        let work = fill::all(
-            worker,
-            client,
-            branches,
-            &mut scratch,
-            (route, run.bound),
-            None,
-        );
-        // The server counts the time of its own part alone.
-        let limit = client.settings.time_limit();
-        let within = async {
-            match limit {
-                None => work.await,
-                Some(limit) => tokio::time::timeout(limit, work)
-                    .await
-                    .unwrap_or_else(|_| Err(SessionError::TimeLimit.into())),
-            }
-        };
-        unless_ended(worker, io, &client.info, within).await?
+    let mut work = async |s: &mut Session| copy_rows(s, &mut scratch, route, run).await;
+    let bytes = match run.plan.traits.locking {
+        // Locks need a transaction, and a deadlock on one shard ends it on all.
+        true => Box::pin(all_or_nothing(s, SAVEPOINT, work)).await?,
+        false => work(s).await?,
     };
-    let bytes = gathered?.bytes;
     let mut outcome = answer(s, &mut scratch, run).await?;
     outcome.bytes = bytes;
     outcome.shards = route.shards();
@@ -62,6 +48,29 @@ pub(super) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> D
         s.branches.next = None;
     }
     Ok(outcome)
+}
+
+/// Fills the copies; returns the bytes that moved.
+async fn copy_rows(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    route: &GatherRoute,
+    run: Run<'_>,
+) -> Result<usize, Stop> {
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let work = fill::all(worker, client, branches, scratch, (route, run.bound), None);
+    // The server counts the time of its own part alone.
+    let within = async {
+        match client.settings.time_limit() {
+            None => work.await,
+            Some(limit) => tokio::time::timeout(limit, work)
+                .await
+                .unwrap_or_else(|_| Err(SessionError::TimeLimit.into())),
+        }
+    };
+    Ok(unless_ended(worker, &s.io, &client.info, within)
+        .await??
+        .bytes)
 }
 
 /// Runs the client's statement on the scratch connection and passes its answer on.

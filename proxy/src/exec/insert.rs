@@ -1,18 +1,17 @@
 //! INSERT into sharded and reference tables: ids are drawn, rows are split by shard.
 
 use super::one::{self, Answered};
-use super::planned_text::PlannedText;
 use super::relay::RelayOptions;
 use super::request::Request;
 use super::returning::{self, Returning};
 use super::write::{self, Duplicates, Write, now_text};
-use super::{Run, any_shard, session_values, text_keys};
+use super::{Run, any_shard, session_values, stand_in, text_keys};
 use crate::command::execute::statement_key;
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::Table;
 use errors::InsertError;
 use router::plan::insert::{PartSql, RowId};
-use router::{InsertPlan, Plan, RowIds};
+use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 
 /// Largest auto_increment_increment of a server.
@@ -166,15 +165,9 @@ fn request(s: &Session, run: Run<'_>, sql: PartSql) -> Request {
 
 /// An INSERT by rows with USER() and the like: planned again with their values.
 async fn with_session_values(s: &mut Session, run: Run<'_>) -> Done {
-    if run.bound.is_some() {
-        return Err(InsertError::PreparedSessionFunction.into());
-    }
     let text = session_values::replace(&s.client, run.text, &run.lexed.tokens);
-    let with_values = PlannedText::new(s, run.catalog, &text)?;
-    let run = with_values.in_place_of(run);
-    match &run.plan.plan {
-        Plan::Insert(insert) if !run.plan.traits.of_session() => rows(s, insert, run).await,
-        Plan::Refuse(r) => Err(r.clone().into()),
-        _ => Err(InsertError::InsertSessionFunction.into()),
+    if text == run.text {
+        return Err(InsertError::InsertSessionFunction.into());
     }
+    stand_in::run(s, &text, run).await
 }

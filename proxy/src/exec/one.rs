@@ -30,9 +30,19 @@ const DURING_COMMIT: u16 = 1180;
 /// Runs the statement as it is, or with the session's values in place of its functions. `pin` says why the
 /// connection stays with the session.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: Run<'_>) -> Done {
+    let request = request(s, run);
+    run_request(s, shard, (request, pin), run).await
+}
+
+/// The same for a request that stands for the statement.
+pub(super) async fn run_request(
+    s: &mut Session,
+    shard: ShardId,
+    (request, pin): (Request, Option<Pin>),
+    run: Run<'_>,
+) -> Done {
     check_local_file(s, run)?;
     let mut traits = run.plan.traits;
-    let request = request(s, run);
     (traits.session_values, traits.diagnostics) = (false, false);
     // LOAD DATA assigns what it lists.
     let loads = matches!(run.plan.statement, Statement::Load(_)) && traits.reads_user_variables;
@@ -106,6 +116,11 @@ pub(super) fn request(s: &Session, run: Run<'_>) -> Request {
         return run.request();
     }
     let text = session_values::replace(&s.client, run.text, &run.lexed.tokens);
+    request_with(s, run, text)
+}
+
+/// Another text with the statement's parameters.
+pub(super) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request {
     match run.bound {
         None => Request::Query(text.into()),
         Some(b) => {
@@ -279,6 +294,7 @@ pub(crate) async fn relay_on(
     shard: ShardId,
     mut options: RelayOptions,
 ) -> Result<RelayEnd, Stop> {
+    options.tracking = s.client.settings.tracking.clone();
     let others = s.branches.others_open(shard);
     if others {
         options.status_set |= SERVER_STATUS_IN_TRANS;

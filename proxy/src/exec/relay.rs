@@ -18,6 +18,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use wire::framer::{Expect, Framer};
 use wire::reply::{ErrPacket, OkPacket};
+use wire::session_state::Tracking;
 
 /// How often it is looked whether a client takes something.
 const CLIENT_LOOK: Duration = Duration::from_millis(250);
@@ -60,6 +61,8 @@ pub(crate) struct RelayOptions {
     pub deadlock: Option<Rc<Cell<bool>>>,
     /// Bytes of a file after which the statement is ended.
     pub file_bytes_max: u64,
+    /// Which changes of the session the client wants reported.
+    pub tracking: Tracking,
 }
 
 impl Default for RelayOptions {
@@ -74,6 +77,7 @@ impl Default for RelayOptions {
             explained: false,
             deadlock: None,
             file_bytes_max: u64::MAX,
+            tracking: Tracking::default(),
         }
     }
 }

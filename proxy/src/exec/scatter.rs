@@ -74,7 +74,7 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
 /// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
 /// connections.
 async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), Stop> {
-    let request = run.request();
+    let request = one::request(s, run);
     let traits = run.plan.traits;
     one::acquire_all(s, shards, traits).await?;
     let time = write::common_time(s).filter(|_| traits.clock);

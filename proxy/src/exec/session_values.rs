@@ -4,8 +4,12 @@
 use crate::session::client_state::ClientState;
 use sql::ident::{quote_name, quote_string};
 use sql::lexer::{Op, Token, TokenKind};
-use sql::splice::Splices;
+use sql::outline::Outline;
+use sql::splice::{Splices, excerpt};
 
+/// Longest name that a server gives a column of an answer, and one of a derived table.
+const ALIAS_BYTES_MAX: usize = 255;
+const COLUMN_NAME_BYTES_MAX: usize = 64;
 /// A number that is a BIGINT by its length.
 const BIG: u64 = 1_000_000_000_000;
 
@@ -15,20 +19,18 @@ pub(crate) fn replace(client: &ClientState, text: &[u8], tokens: &[Token]) -> Ve
     for (range, with) in router::own_triggers::replaced(client.database.name(), text, tokens) {
         splices.replace(range, with);
     }
-    let mut depth = 0usize;
+    let of_server = router::lock_holder::compared_ids(text, tokens).unwrap_or_default();
+    let mut replaced = Vec::new();
     for (i, t) in tokens.iter().enumerate() {
-        match t.kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
-            _ => {}
-        }
         let called = |n: usize, op| {
             tokens
                 .get(i + n)
                 .is_some_and(|t| t.kind == TokenKind::Op(op))
         };
         let is_call = called(1, Op::LParen) && called(2, Op::RParen);
-        if is_call && router::names::has_column_list(text, tokens, i) {
+        if is_call && router::names::has_column_list(text, tokens, i)
+            || of_server.contains(&(i as u32))
+        {
             continue;
         }
         let Some(value) = value_of(client, &text[t.range()], t.kind, is_call) else {
@@ -36,31 +38,34 @@ pub(crate) fn replace(client: &ClientState, text: &[u8], tokens: &[Token]) -> Ve
         };
         let last = if is_call { i + 2 } else { i };
         let range = t.start as usize..tokens[last].end as usize;
-        // The column keeps the name that it would have had.
-        let with = match depth == 0 && is_select_item(text, tokens, i, last) {
-            true => {
-                let name = String::from_utf8_lossy(&text[range.clone()]);
-                format!("{value} AS {}", quote_name(&name))
-            }
-            false => value,
-        };
-        splices.replace(range, with);
+        splices.replace(range, value);
+        replaced.push(i as u32);
     }
+    keep_names(text, tokens, &replaced, &mut splices);
     splices.apply(text)
 }
 
-/// True if tokens `first` to `last` are a whole item of a select list, without an alias.
-fn is_select_item(text: &[u8], tokens: &[Token], first: usize, last: usize) -> bool {
-    let opens = first > 0 && {
-        let before = tokens[first - 1];
-        before.kind == TokenKind::Op(Op::Comma) || router::traits::is_word(text, before, b"SELECT")
-    };
-    let closes = tokens.get(last + 1).is_none_or(|n| {
-        matches!(n.kind, TokenKind::Op(Op::Comma | Op::Semicolon))
-            || router::traits::is_word(text, *n, b"FROM")
-            || router::traits::is_word(text, *n, b"LIMIT")
-    });
-    opens && closes
+/// Columns keep the names that they would have had, although these tokens (ascending) are replaced.
+fn keep_names(text: &[u8], tokens: &[Token], replaced: &[u32], splices: &mut Splices) {
+    let outline = Outline::new(text, tokens).filter(|_| !replaced.is_empty());
+    for (item, is_outermost) in outline.iter().flat_map(Outline::unnamed_items) {
+        let first = replaced.get(replaced.partition_point(|at| *at < item.start));
+        let place = item.bytes(tokens);
+        let max = if is_outermost {
+            ALIAS_BYTES_MAX
+        } else {
+            COLUMN_NAME_BYTES_MAX
+        };
+        if first.is_none_or(|at| *at >= item.end) || place.len() > max {
+            continue;
+        }
+        let name = excerpt(text, tokens, item);
+        // A name has no NUL, and no character of four bytes.
+        let is_name = |n: &&str| n.chars().all(|c| c != '\0' && c.len_utf8() < 4);
+        if let Some(name) = std::str::from_utf8(&name).ok().filter(is_name) {
+            splices.replace(place.end..place.end, format!(" AS {} ", quote_name(name)));
+        }
+    }
 }
 
 /// A number that may be NULL, as the variable's type is.

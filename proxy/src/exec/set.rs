@@ -9,7 +9,7 @@ mod judged;
 mod on_server;
 mod own;
 mod text;
-mod told;
+mod tracking;
 
 pub(super) use judged::refuse_unsafe;
 
@@ -88,7 +88,7 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
     };
     let ok = OkPacket {
         warnings,
-        session_state: told::told(s, list),
+        session_state: tracking::report(s, list, run).await?,
         ..Default::default()
     };
     s.put_ok(ok, run.more);

@@ -56,7 +56,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
             }
         }
         Operator::Write(shards) => {
-            let write = Write::same(&shards, run.request(), false, f.traits);
+            let write = Write::same(&shards, one::request(s, run), false, f.traits);
             let (outcome, _) = write::run(s, write, run.more).await?;
             Ok(Outcome {
                 // A shard's own id is not the statement's.
@@ -65,7 +65,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
             })
         }
         Operator::Replicate(shards) => {
-            let write = Write::same(&shards, run.request(), true, f.traits);
+            let write = Write::same(&shards, one::request(s, run), true, f.traits);
             Ok(write::run(s, write, run.more).await?.0)
         }
         Operator::One(shard) => one::run(s, shard, f.pin, run).await,

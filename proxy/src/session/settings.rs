@@ -6,6 +6,7 @@ use shard::Settings;
 use sql::{BeyondAscii, LexMode};
 use std::rc::Rc;
 use std::time::Duration;
+use wire::session_state::Tracking;
 
 /// Settings of a session. Equal ones are one value on a worker, so that comparing is comparing pointers.
 #[derive(Debug)]
@@ -26,6 +27,8 @@ pub(crate) struct SessionSettings {
     pub select_limit: Option<u64>,
     /// wait_timeout, if the session has set it.
     pub wait_timeout: Option<Duration>,
+    /// What its session_track_ variables ask for; shards never get these.
+    pub tracking: Tracking,
 }
 
 impl SessionSettings {
@@ -41,6 +44,7 @@ impl SessionSettings {
             autocommit: true,
             select_limit: None,
             wait_timeout: None,
+            tracking: Tracking::default(),
         }
     }
 
@@ -63,6 +67,14 @@ impl SessionSettings {
             .get("wait_timeout")
             .map(|t| t.trim_matches('\'').parse());
         self.wait_timeout = timeout.and_then(Result::ok).map(Duration::from_secs);
+        let variables = settings.get("session_track_system_variables");
+        self.tracking = Tracking {
+            variables: variables.map(|list| list.trim_matches('\'').into()),
+            schema: settings.get("session_track_schema").is_none_or(is_on),
+            state_change: settings
+                .get("session_track_state_change")
+                .is_some_and(is_on),
+        };
         let plain = settings.without_user_variables();
         self.all = worker.intern(settings);
         self.plain = worker.intern(plain);

@@ -1,17 +1,24 @@
 //! SHOW TABLES and the like for a database whose objects live on several shards: each shard lists its own.
 
-use crate::exec::{Run, one};
+use crate::exec::{Run, one, sizes};
 use crate::session::outcome::Conditions;
 use crate::session::{Done, Outcome, Session, Stop};
-use catalog::ShardId;
+use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::List;
+use router::sizes::SIZE_COLUMNS;
 use std::collections::BTreeMap;
 use txn::undo::is_of_undo;
 use wire::resultset::ResultSet;
 
 /// Lists by name, as a server does; what the home does not list is taken from where it lives.
 pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
+    let has_params = run.bound.is_some_and(|b| !b.refs.is_empty());
+    if list.sizes_of.is_some() && list.others.is_empty() && (has_params || !s.client.settings.utf8)
+    {
+        // Rows are put together as UTF-8 text; one shard's estimates serve a dump better than a refusal.
+        return one::run(s, list.home, None, run).await;
+    }
     let text = String::from_utf8_lossy(run.text).into_owned();
     let mut set = list_of(s, list.home, &text).await?;
     let name_at = usize::from(set.columns.first().is_some_and(|c| c.name == "Database"));
@@ -21,7 +28,7 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
         set.rows.retain(|row| !is_own(row));
     }
     if list.others.is_empty() {
-        return Ok(answered(s, list, &set, run));
+        return answered(s, list, set, run).await;
     }
     let key = |row: &[Option<String>]| row.get(name_at).cloned().flatten().unwrap_or_default();
     let mut rows: BTreeMap<String, Vec<_>> = BTreeMap::new();
@@ -38,15 +45,31 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
         }
     }
     set.rows.extend(rows.into_values().flatten());
-    Ok(answered(s, list, &set, run))
+    answered(s, list, set, run).await
 }
 
-fn answered(s: &mut Session, list: &List, set: &ResultSet, run: Run<'_>) -> Outcome {
-    Outcome {
+async fn answered(s: &mut Session, list: &List, mut set: ResultSet, run: Run<'_>) -> Done {
+    if let Some(database) = &list.sizes_of {
+        let name =
+            |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));
+        let listed: Vec<TableName> = set.rows.iter().filter_map(name).collect();
+        let totals = sizes::totals(s, run.catalog, &listed).await?;
+        for row in &mut set.rows {
+            let Some(total) = name(row).and_then(|name| totals.get(&name)) else {
+                continue;
+            };
+            for (column, value) in set.columns.iter().zip(row) {
+                if let Some(n) = SIZE_COLUMNS.iter().position(|c| c.1 == column.name) {
+                    *value = Some(total[n].to_string());
+                }
+            }
+        }
+    }
+    Ok(Outcome {
         conditions: Conditions::Cleared,
         shards: list.shards().into(),
-        ..super::answer(s, set, run)
-    }
+        ..super::answer(s, &set, run)
+    })
 }
 
 async fn list_of(s: &mut Session, shard: ShardId, text: &str) -> Result<ResultSet, Stop> {

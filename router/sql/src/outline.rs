@@ -8,6 +8,7 @@
 mod condition;
 mod from;
 mod select;
+mod unnamed;
 
 pub use from::FromParts;
 pub use select::{Clause, SELECT_MODIFIERS, SelectClauses, TailClauses};

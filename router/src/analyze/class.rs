@@ -1,7 +1,7 @@
 //! What may be done with an expression: whether a shard can compute it row by row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::Piece;
+use crate::analyze::block::{Block, Piece};
 use crate::functions::Effects;
 
 /// What an expression has in it.
@@ -38,7 +38,27 @@ impl Class {
     }
 }
 
-impl Analysis<'_> {
+impl<'a> Analysis<'a> {
+    /// Those of all expressions of a block, its query's ORDER BY included.
+    pub(super) fn classes(&self, block: &Block<'a>) -> Vec<Class> {
+        let tail = block
+            .query
+            .into_iter()
+            .flat_map(|q| self.queries[q].pieces());
+        block
+            .pieces()
+            .into_iter()
+            .chain(tail)
+            .map(|p| self.class(p))
+            .collect()
+    }
+
+    /// True if an aggregate or a window may put rows of a block together.
+    pub(super) fn combines_rows(&self, block: &Block<'a>) -> bool {
+        let may = |c: Class| c.has_aggregate || c.has_window || c.has_unknown_call || c.is_odd;
+        self.blocks.iter().any(|b| b.aggregates_around) || self.classes(block).into_iter().any(may)
+    }
+
     /// What an expression has in it, its subqueries left aside.
     pub fn class(&self, piece: &Piece<'_>) -> Class {
         let mut out = Class {

@@ -242,3 +242,11 @@ pub(super) fn boolean_searches(condition: &Expr) -> Vec<&Expr> {
     }
     out
 }
+
+/// True for a column and nothing else.
+pub(super) fn is_name(e: &Expr) -> bool {
+    match e {
+        Expr::Nested(e) => is_name(e),
+        e => matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)),
+    }
+}

@@ -4,6 +4,7 @@ use crate::Refusal;
 use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, Place};
 use crate::analyze::build::Builder;
 use crate::analyze::condition::Side;
+use crate::analyze::expression::is_name;
 use crate::analyze::facts::KeyColumnRef;
 use crate::analyze::instance::{Has, Relation, TableInstance, TableInstanceId};
 use crate::analyze::relation::{self, Found};
@@ -213,6 +214,16 @@ impl<'a> Builder<'a> {
                 let i = self.add(relation, name, None, alias.as_ref(), tokens);
                 self.derived.push((i, f));
                 FromItem::Instance(i)
+            }
+            TableFactor::JsonTable {
+                json_expr,
+                alias: Some(alias),
+                ..
+            } if is_name(json_expr) || matches!(json_expr, Expr::Value(_)) => {
+                // Which table its document is of is not followed, so shards do not answer each for itself.
+                self.out.has_odd_syntax = true;
+                let name = alias.name.value.clone();
+                FromItem::Instance(self.add(Relation::JsonTable, name, None, Some(alias), tokens))
             }
             _ => {
                 self.odd("this kind of table expression");

@@ -96,6 +96,8 @@ struct Part {
     tables: Option<Vec<Source>>,
     /// Routines and events live on their database's shard.
     routines: bool,
+    /// It may be TABLES, which has sizes.
+    has_sizes: bool,
 }
 
 impl SchemaNeed {
@@ -156,6 +158,23 @@ impl SchemaNeed {
         fitting.ok_or_else(|| apart("its own tables", "what it asks about"))
     }
 
+    /// The sharded tables whose sizes it may show.
+    pub fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
+        let mut out = Vec::new();
+        let shows = |p: &&Part| p.has_sizes && crate::sizes::may_be_shown(args.text, args.tokens);
+        for part in self.parts.iter().filter(shows) {
+            let databases = part.databases.as_ref().and_then(|s| self.texts(s, args));
+            let tables = part.tables.as_ref().and_then(|s| self.texts(s, args));
+            let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
+            let asked = sharded.map(|t| &t.name).filter(|name| {
+                is_among(&name.database, databases.as_deref())
+                    && is_among(&name.table, tables.as_deref())
+            });
+            out.extend(asked.cloned());
+        }
+        out
+    }
+
     /// The values as names; `None` if one of them is not plain.
     fn texts(&self, sources: &[Source], args: &Args<'_>) -> Option<Vec<String>> {
         sources.iter().map(|s| self.text(*s, args)).collect()
@@ -188,6 +207,7 @@ fn everything() -> Vec<Part> {
     [false, true]
         .map(|routines| Part {
             routines,
+            has_sizes: !routines,
             ..Part::default()
         })
         .to_vec()
@@ -211,6 +231,7 @@ fn part(a: &Analysis<'_>, i: TableInstanceId) -> Option<Part> {
         databases: databases.find_map(points),
         tables: if is_about_tables { points(0) } else { None },
         routines: !is_about_tables,
+        has_sizes: o.name == "TABLES",
     })
 }
 

@@ -28,6 +28,8 @@ pub enum Relation {
     InformationSchema(Option<&'static ObjectTable>),
     /// Another table of the server's own schemas.
     System,
+    /// JSON_TABLE of a column or a value.
+    JsonTable,
     /// DUAL.
     Dual,
     /// A table that the catalog does not know, or something that is not understood: the analysis

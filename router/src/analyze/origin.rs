@@ -1,7 +1,7 @@
 //! Where the columns of derived tables come from.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Body, ItemKind, Piece, QueryId};
+use crate::analyze::block::{ItemKind, Piece, QueryId};
 use crate::analyze::instance::{Has, Relation, TableInstanceId};
 use catalog::SameName;
 
@@ -24,9 +24,16 @@ impl<'a> Analysis<'a> {
     }
 
     fn origin_in(&self, i: TableInstanceId, name: &str, depth: u32) -> Option<Origin<'_, 'a>> {
+        match self.instances[i].table() {
+            Some(_) => Some(Origin::Column(i)),
+            None => self.item_of(self.query_with_own_names(i)?, name, depth.checked_sub(1)?),
+        }
+    }
+
+    /// The query that an instance stands for, unless a list gives its columns other names.
+    pub(super) fn query_with_own_names(&self, i: TableInstanceId) -> Option<QueryId> {
         let instance = &self.instances[i];
         let query = match &instance.relation {
-            Relation::Table(_) => return Some(Origin::Column(i)),
             Relation::Derived { query, .. } => *query,
             Relation::Cte(holder, at) => {
                 let cte = self.queries[*holder].ctes.get(*at)?;
@@ -34,17 +41,12 @@ impl<'a> Analysis<'a> {
             }
             _ => None,
         };
-        let depth = depth.checked_sub(1)?;
-        let query = query.filter(|_| instance.column_names.is_empty())?;
-        self.item_of(query, name, depth)
+        query.filter(|_| instance.column_names.is_empty())
     }
 
     /// The item of a query's select list that has this name.
     fn item_of(&self, query: QueryId, name: &str, depth: u32) -> Option<Origin<'_, 'a>> {
-        let Body::Block(b) = self.queries[query].body else {
-            return None;
-        };
-        let block = &self.blocks[b];
+        let block = self.block_of(query)?;
         let of_instance = |i: TableInstanceId| {
             let has = match self.instances[i].table() {
                 Some(_) => self.instances[i].has_column(name) == Has::Yes,

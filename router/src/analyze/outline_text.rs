@@ -217,6 +217,7 @@ impl Text<'_, '_> {
                     }
                     Relation::InformationSchema(None) => "information_schema".to_string(),
                     Relation::System => "system".to_string(),
+                    Relation::JsonTable => "JSON_TABLE".to_string(),
                     Relation::Dual => "dual".to_string(),
                     Relation::Unknown => "unknown".to_string(),
                 };

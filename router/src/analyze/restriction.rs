@@ -7,7 +7,7 @@
 mod kinds;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{FromItem, JoinKind, Meaning, Piece};
+use crate::analyze::block::{FromItem, Join, JoinKind, Meaning, Piece};
 use crate::analyze::instance::TableInstanceId;
 use crate::args::Source;
 use kinds::Kinds;
@@ -26,22 +26,37 @@ pub struct Restriction {
     pub values: Vec<(Source, ComparedKind)>,
 }
 
-impl Analysis<'_> {
+/// The conditions that a row of an instance must satisfy, with rows of others, to matter.
+pub(super) struct Restricting<'s, 'a> {
+    /// Of ON and WHERE.
+    pub pieces: Vec<&'s Piece<'a>>,
+    /// The joins that these are of, for their USING.
+    pub joins: Vec<&'s Join<'a>>,
+}
+
+impl<'a> Analysis<'a> {
     /// What restricts an instance, besides what may have been misread.
     pub fn restrictions(&self, i: TableInstanceId) -> Vec<Restriction> {
         if self.doubt.is_some() || !self.is_understood {
             return Vec::new();
         }
-        let block = &self.blocks[self.instances[i].block];
-        let mut pieces = Vec::new();
-        for item in &block.from {
-            // WHERE looks at rows of an outer join that have no partner, too.
-            if through(item, i, &mut pieces) == Some(false) {
-                pieces.extend(&block.conditions);
-            }
-        }
-        let all = pieces.into_iter();
+        let all = self.restricting(i).pieces.into_iter();
         all.filter_map(|p| self.restriction(i, p)).collect()
+    }
+
+    pub(super) fn restricting(&self, i: TableInstanceId) -> Restricting<'_, 'a> {
+        let block = &self.blocks[self.instances[i].block];
+        let mut joins = Vec::new();
+        let may_be_missing = block
+            .from
+            .iter()
+            .find_map(|item| through(item, i, &mut joins));
+        let mut pieces: Vec<_> = joins.iter().flat_map(|join| &join.on).collect();
+        // WHERE looks at rows of an outer join that have no partner, too.
+        if may_be_missing == Some(false) {
+            pieces.extend(&block.conditions);
+        }
+        Restricting { pieces, joins }
     }
 
     /// True if an outer join may put NULLs in the place of its columns, or that is not known.
@@ -75,12 +90,12 @@ impl Analysis<'_> {
     }
 }
 
-/// Adds the conditions of joins that restrict an instance of this part of FROM. `None` if it is not in
+/// Adds the joins whose conditions restrict an instance of this part of FROM. `None` if it is not in
 /// it; else whether an outer join may put NULLs in the place of its columns.
 fn through<'s, 'a>(
     item: &'s FromItem<'a>,
     i: TableInstanceId,
-    out: &mut Vec<&'s Piece<'a>>,
+    out: &mut Vec<&'s Join<'a>>,
 ) -> Option<bool> {
     match item {
         FromItem::Instance(own) => (*own == i).then_some(false),
@@ -98,7 +113,7 @@ fn through<'s, 'a>(
                 JoinKind::Right => (is_left, is_left),
             };
             if restricts && !below {
-                out.extend(&join.on);
+                out.push(join);
             }
             Some(below || nulls)
         }

@@ -248,7 +248,7 @@ fn find(
         let apart = apart || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));
         let known = !qualified && !apart && functions::find(&name, quoted, flavor).is_some();
         // Copies of rows lack what some of them need.
-        let needs_table = ["AGAINST", "JSON_TABLE", "OF"]
+        let needs_table = ["AGAINST", "OF"]
             .iter()
             .any(|w| name.eq_ignore_ascii_case(w));
         let may_be_grammar = !quoted && !qualified && (!needs_table || !also.is_empty());

@@ -1,7 +1,8 @@
 //! The text of EXPLAIN SHARD; golden plan tests print the same.
 
 use crate::Refusal;
-use crate::plan::gather::GatherRoute;
+use crate::plan::gather::fetch::Fetch;
+use crate::plan::gather::{Copied, GatherRoute};
 use crate::plan::insert::{InsertPlan, PartSql};
 use crate::plan::merge::MergeRoute;
 use crate::plan::staged::StagedEffect;
@@ -74,6 +75,9 @@ fn listing(list: &List, catalog: &Catalog, out: &mut Lines) {
         "merge",
         "by name; what the first shard has comes from there",
     );
+    if list.sizes_of.is_some() {
+        put(out, "sizes", "those of sharded tables are added up");
+    }
 }
 
 fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
@@ -216,17 +220,40 @@ fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines
             continue;
         }
         let from = names(catalog, &copied.shards);
-        let (table, mut what) = (&copied.table, copied.table.columns_text().to_string());
-        if let Some(filter) = &copied.filter {
-            what += " where ";
-            what += &String::from_utf8_lossy(&filter.text);
+        for fetch in &copied.fetches {
+            let what = fetched(route, copied, fetch);
+            put(
+                out,
+                "copies",
+                format!("{} from {from}: {what}", copied.table.name),
+            );
         }
-        put(out, "copies", format!("{} from {from}: {what}", table.name));
     }
     put(out, "runs on", catalog.shard_name(route.scratch));
     if let Some(Ok(gather)) = f.together.as_ref().map(|t| &t.gather) {
         put(out, "because", gather.why.as_str());
     }
+}
+
+fn fetched(route: &GatherRoute, copied: &Copied, fetch: &Fetch) -> String {
+    let mut what = copied.table.columns_text().to_string();
+    if let Some(filter) = &fetch.filter {
+        what += &format!(" where {}", String::from_utf8_lossy(&filter.text).trim());
+    }
+    if let Some(first) = &fetch.first {
+        what += &format!(" {first}");
+    }
+    if !copied.lock.is_empty() {
+        what += &format!(" {}", String::from_utf8_lossy(&copied.lock));
+    }
+    for link in &fetch.links {
+        let has_values = |t: &&Copied| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
+        if let Some(source) = route.tables.iter().find(has_values) {
+            let (to, table, from) = (&link.to.1, &source.table.name.table, &link.from.1);
+            what += &format!("; {to} may be looked up by {table}.{from}");
+        }
+    }
+    what
 }
 
 fn access(access: Access) -> &'static str {

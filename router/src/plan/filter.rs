@@ -1,22 +1,11 @@
 //! Which rows of a table are worth copying: conditions of the statement, put in front of its table alone.
 
-use crate::analyze::Analysis;
 use crate::analyze::restriction::{ComparedKind, Restriction};
 use crate::args::{Args, ParamRef, Source};
 use catalog::temporal::DateTime;
-use catalog::{Table, TableId};
 use sql::ident::quote_name;
 use sql::splice::excerpt;
 use sql::{TokenKind, TokenRange};
-
-/// Instances of one table whose conditions are put together.
-const INSTANCES_MAX: usize = 8;
-
-/// Conditions on a table, by the instances that stand for it: a row that one of them needs is needed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Filter {
-    instances: Vec<Vec<Restriction>>,
-}
 
 /// Conditions on a table for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,44 +16,43 @@ pub struct FilterText {
     pub params: Vec<u16>,
 }
 
-impl Filter {
-    /// What the statement says of all uses of a table; `None` if one of them may need every row.
-    pub(super) fn of(analysis: &Analysis<'_>, table: &Table) -> Option<Self> {
-        let is = |id: TableId| id == table.id;
-        let uses = (0..analysis.instances.len())
-            .filter(|i| analysis.instances[*i].table().is_some_and(|t| is(t.id)));
-        let instances: Vec<_> = uses.map(|i| analysis.restrictions(i)).collect();
-        let useful = !instances.is_empty() && instances.len() <= INSTANCES_MAX;
-        let restricted = instances.iter().all(|list| !list.is_empty());
-        (useful && restricted).then_some(Self { instances })
-    }
-
-    /// The conditions with the values of an execution.
-    pub(super) fn with(&self, args: &Args<'_>) -> Option<FilterText> {
-        let mut out = FilterText {
-            text: Vec::new(),
-            params: Vec::new(),
-        };
-        for (n, list) in self.instances.iter().enumerate() {
-            let mut usable = list.iter().filter(|r| is_usable(r, args)).peekable();
-            // Nothing is known of what this one needs.
-            usable.peek()?;
-            out.text
-                .extend_from_slice(if n > 0 { b" OR (" } else { b"(" });
-            for (k, r) in usable.enumerate() {
-                out.text
-                    .extend_from_slice(if k > 0 { b" AND (" } else { b"(" });
-                out.put(r, args);
-                out.text.push(b')');
-            }
-            out.text.push(b')');
-        }
-        // It is sent as UTF-8, whatever the client speaks.
-        (args.utf8 || out.text.is_ascii()).then_some(out)
-    }
-}
-
 impl FilterText {
+    /// One without parameters.
+    pub(super) fn plain(text: impl Into<Vec<u8>>) -> Self {
+        Self {
+            text: text.into(),
+            params: Vec::new(),
+        }
+    }
+
+    /// A restriction with the values of an execution; `None` if a shard may not be asked for it.
+    pub(super) fn of(r: &Restriction, args: &Args<'_>) -> Option<Self> {
+        let mut out = Self::plain("");
+        out.put(r, args);
+        // It is sent as UTF-8, whatever the client speaks.
+        (is_usable(r, args) && (args.utf8 || out.text.is_ascii())).then_some(out)
+    }
+
+    /// Conditions with an operator between them; `None` if there are none.
+    pub(super) fn joined(mut all: Vec<Self>, operator: &str) -> Option<Self> {
+        if all.len() < 2 {
+            return all.pop();
+        }
+        let texts = all.iter().map(|f| [b"(", &f.text[..], b")"].concat());
+        Some(Self {
+            text: texts.collect::<Vec<_>>().join(operator.as_bytes()),
+            params: all.into_iter().flat_map(|f| f.params).collect(),
+        })
+    }
+
+    /// The condition for all other rows.
+    pub(super) fn not_true(&self) -> Self {
+        Self {
+            text: [b"(", &self.text[..], b") IS NOT TRUE"].concat(),
+            params: self.params.clone(),
+        }
+    }
+
     /// Appends a condition with the bare names of its columns: they are looked up in their table alone.
     fn put(&mut self, r: &Restriction, args: &Args<'_>) {
         let (from, to) = (r.tokens.start, r.tokens.end);
@@ -133,6 +121,6 @@ fn fits(source: Source, kind: ComparedKind, args: &Args<'_>) -> bool {
     }
 }
 
-fn is_moment(text: &[u8]) -> bool {
+pub(super) fn is_moment(text: &[u8]) -> bool {
     std::str::from_utf8(text).is_ok_and(|t| DateTime::parse(t).is_some())
 }

@@ -178,13 +178,28 @@ pub struct SessionFacts {
 }
 
 impl Forward {
+    /// A read that runs on copies whatever its values are.
+    pub(super) fn gathered(self, gather: Gather) -> Self {
+        let together = Together {
+            gather: Ok(gather),
+            merge: None,
+            partial: None,
+            staged: None,
+        };
+        Self {
+            target: Target::Gathered,
+            together: Some(Box::new(together)),
+            ..self
+        }
+    }
+
     /// Decides how to run it with these values.
     pub fn route(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         match &self.target {
             Target::Fixed(s) => Ok(Operator::One(*s)),
             Target::Any => Ok(Operator::Any),
             Target::Everywhere => {
-                self.check_write(cx.session)?;
+                check_write(self.traits, cx.session)?;
                 let shards = cx.catalog.shards.keys().copied().collect();
                 Ok(Operator::Replicate(shards))
             }
@@ -303,27 +318,20 @@ impl Forward {
             return Err(ReadError::LastInsertId.into());
         }
         if self.access == Access::Write {
-            self.check_write(session)?;
+            check_write(self.traits, session)?;
             return Ok(Operator::Write(shards));
-        }
-        if traits.of_session() {
-            return Err(ReadError::SessionFunction.into());
         }
         if session.cursor {
             return Err(ReadError::Cursor.into());
         }
         if let Some(limit) = session.select_limit {
+            if traits.of_session() {
+                return Err(ReadError::SessionFunction.into());
+            }
             let route = Merge::first_rows(cx, shards, limit);
             return Ok(Operator::Merge(Box::new(route)));
         }
         Ok(Operator::Scatter(shards))
-    }
-
-    fn check_write(&self, session: SessionFacts) -> Result<(), Refusal> {
-        if self.traits.of_session() {
-            return Err(ReadError::SessionFunction.into());
-        }
-        check_write(self.traits, session)
     }
 
     fn needs_several(

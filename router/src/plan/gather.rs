@@ -1,6 +1,10 @@
 //! Statements that only one server can answer as a whole: which tables are copied there, and what of them.
 
+pub mod fetch;
+pub mod key_set;
+mod locking;
 pub mod opened_once;
+pub mod schedule;
 mod used;
 
 use crate::Refusal;
@@ -9,16 +13,18 @@ use crate::analyze::block::{Block, Meaning, NamedColumn, Piece};
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::unknown_call;
 use crate::names::named;
-use crate::plan::filter::{Filter, FilterText};
 use crate::plan::forward::{RouteContext, Shards};
 use crate::plan::{Keyed, PlanContext, Read};
 use crate::traits::Traits;
 use crate::views::{self, Needed};
-use catalog::{Placement, ShardId, Table, TableName};
+use catalog::{Placement, ShardId, Sharding, Table, TableName};
 use errors::ReadError;
+use fetch::{Fetch, Uses};
 use opened_once::opened_once;
+use schedule::TableRead;
 use sql::ident::name_of;
-use sql::{Lexed, Op, TokenKind};
+use sql::splice::excerpt;
+use sql::{Lexed, Op, TokenKind, TokenRange};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use used::UsedNames;
@@ -33,6 +39,8 @@ pub struct Gather {
     pub tables: Vec<GatherTable>,
     /// Why a cheaper way does not do.
     pub why: String,
+    /// The shard that it must run on, if not any will do.
+    pub place: Option<ShardId>,
 }
 
 /// A table to be copied.
@@ -44,7 +52,9 @@ pub struct GatherTable {
     columns: Option<UsedNames>,
     rows: Rows,
     /// Which rows the statement may need; `None` for all.
-    filter: Option<Filter>,
+    uses: Option<Uses>,
+    /// The statement's locking clause, if it is for this table.
+    lock: Option<TokenRange>,
     /// It is a view: its definition tells no columns.
     pub is_view: bool,
 }
@@ -56,8 +66,10 @@ pub struct Copied {
     pub table: GatherTable,
     /// Where its rows come from.
     pub shards: Shards,
-    /// Which of them; `None` for all.
-    pub filter: Option<FilterText>,
+    /// Which of them; none if the statement only has a word that is the table's name.
+    pub fetches: Vec<Fetch>,
+    /// The locking clause that they are read with; empty for none.
+    pub lock: Vec<u8>,
 }
 
 /// Where the rows are.
@@ -99,6 +111,13 @@ impl GatherTable {
         }
     }
 
+    fn sharding(&self) -> Option<&Sharding> {
+        match &self.rows {
+            Rows::Keyed(keyed) => keyed.table.sharding(),
+            _ => None,
+        }
+    }
+
     /// What is copied of each row, for people.
     pub fn columns_text(&self) -> &'static str {
         match self.columns {
@@ -119,13 +138,19 @@ pub struct GatherRoute {
 
 impl PartialEq for GatherTable {
     fn eq(&self, o: &Self) -> bool {
-        self.name == o.name && self.columns == o.columns && self.filter == o.filter
+        self.name == o.name && self.columns == o.columns && self.uses == o.uses
     }
 }
 
 impl Eq for GatherTable {}
 
 impl GatherRoute {
+    /// All reads from shards, before any has made another smaller.
+    pub fn reads(&self) -> impl Iterator<Item = TableRead<'_>> {
+        let read = self.tables.iter().filter(|t| t.table.computed().is_none());
+        read.flat_map(|t| t.fetches.iter().map(move |fetch| TableRead::of(t, fetch)))
+    }
+
     /// All shards that rows come from, and the one that they go to.
     pub fn shards<C: FromIterator<ShardId>>(&self) -> C {
         let sources = self.tables.iter().flat_map(|t| t.shards.iter());
@@ -140,11 +165,7 @@ impl Gather {
     pub fn without_rows(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
         let mut route = self.route(cx)?;
         for copied in &mut route.tables {
-            copied.shards.truncate(1);
-            copied.filter = Some(FilterText {
-                text: b"1 = 0".to_vec(),
-                params: Vec::new(),
-            });
+            copied.fetches.clear();
         }
         Ok(route)
     }
@@ -166,19 +187,25 @@ impl Gather {
             shards.dedup();
             if shards.is_empty() {
                 // No partition holds such a key; any shard of the table knows its columns.
-                shards.push(any);
+                let own = table.sharding().and_then(|s| s.shards().first());
+                shards.push(*own.unwrap_or(&any));
             }
-            let filter = table.filter.as_ref();
+            let args = &cx.args;
+            let fetches = table.uses.as_ref().map(|uses| uses.fetches(args));
+            let lock = table
+                .lock
+                .map(|at| excerpt(args.text, args.tokens, at).to_vec());
             tables.push(Copied {
                 table: table.clone(),
                 shards,
-                filter: filter.and_then(|f| f.with(&cx.args)),
+                fetches: fetches.unwrap_or_else(|| vec![Fetch::default()]),
+                lock: lock.unwrap_or_default(),
             });
         }
         let has_rows = |t: &&Copied, s: &ShardId| t.shards.contains(s);
         let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
         let scratch = all.iter().rev().max_by_key(|s| count(s)).copied();
-        let scratch = scratch.unwrap_or(any);
+        let scratch = self.place.or(scratch).unwrap_or(any);
         Ok(GatherRoute { scratch, tables })
     }
 }
@@ -206,10 +233,6 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        if self.traits.locking {
-            let block = "it locks rows, which copies cannot do".to_string();
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
         if analysis.is_some_and(|a| self.computes_with_quotients(a)) {
             let block =
                 "it computes with a quotient of a view, which has more digits than copies of it";
@@ -222,7 +245,14 @@ impl Read<'_> {
             writes_user_variables: false,
             ..self.traits
         };
-        Read { traits, ..self }.copies(keyed, analysis, why)
+        let mut gather = Read { traits, ..self }.copies(keyed, analysis, why)?;
+        if traits.locking
+            && let Err(block) = self.lock_copied(&mut gather, analysis)
+        {
+            let (why, block) = (gather.why, block.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        Ok(gather)
     }
 
     /// True if a column that a view divides for is more than shown, or sorted by: it has digits that copies
@@ -281,16 +311,22 @@ impl Read<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         let columns = self.used_names();
+        let links = analysis.map(Analysis::links).unwrap_or_default();
         let mut tables: Vec<GatherTable> = Vec::new();
         for t in &names.tables {
             if !views::is_of_several(self.ctx.catalog, t) {
-                put(&mut tables, self.copy(t, &keyed, analysis, columns.clone()));
+                let uses = analysis.and_then(|a| Uses::of(a, &links, t, traits.calc_found_rows));
+                put(&mut tables, self.copy(t, &keyed, uses, columns.clone()));
             }
         }
         for t in &names.tables {
             self.compute(t, &mut tables);
         }
-        Ok(Gather { tables, why })
+        Ok(Gather {
+            tables,
+            why,
+            place: None,
+        })
     }
 
     /// Refuses what a server that opens each copy only once cannot run. `added` is the table of an INSERT.
@@ -315,14 +351,15 @@ impl Read<'_> {
         self,
         t: &Arc<Table>,
         keyed: &[Keyed],
-        analysis: Option<&Analysis<'_>>,
+        uses: Option<Uses>,
         columns: Option<UsedNames>,
     ) -> GatherTable {
         GatherTable {
             name: t.name.clone(),
             columns,
             is_view: t.is_view(),
-            filter: analysis.and_then(|a| Filter::of(a, t)),
+            uses,
+            lock: None,
             rows: match &t.placement {
                 Placement::Single(s) | Placement::View(s) => Rows::Fixed(*s),
                 Placement::Reference => Rows::Anywhere,
@@ -399,7 +436,7 @@ fn put(tables: &mut Vec<GatherTable>, new: GatherTable) {
         }
         _ => None,
     };
-    old.filter = None;
+    old.uses = None;
     if let Rows::Keyed(keyed) = &old.rows {
         old.rows = Rows::Keyed(Keyed::everywhere(keyed.table.clone()));
     }

@@ -7,20 +7,30 @@ use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::{Analysis, dml};
 use crate::names::{Common, Named};
 use crate::plan::forward::{Nevers, Together};
+use crate::plan::gather::Gather;
 use crate::plan::staged::writes_reference;
 use crate::plan::{Access, Forward, Keyed, Local, Plan, Read, Target, insert, no_shards};
 use crate::traits::{Traits, is_word};
 use catalog::{Placement, ShardId, TableName};
 use errors::{ErrorClass, Obstacle, ReadError};
-use sql::Statement;
 use sql::lexer::Token;
 use sql::parse::{Doubt, ParseError};
+use sql::{Statement, TokenRange};
 
 /// The tokens of a statement that the parser can read: without variables that rows go into, and locks.
 pub(super) fn body<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     let body = without_variables(text, tokens);
     let body = without_locking_clause(text, body);
     without_variables(text, body)
+}
+
+/// Where the locking clause at the end of a query stands; empty if there is none.
+pub(super) fn locking_clause(text: &[u8], tokens: &[Token]) -> TokenRange {
+    let with = without_variables(text, tokens);
+    let is_end = |t: &Token| t.kind == sql::TokenKind::Op(sql::Op::Semicolon);
+    let start = without_locking_clause(text, with).len();
+    let words = with[start..].iter().take_while(|t| !is_end(t)).count();
+    TokenRange::new(start as u32, (start + words) as u32)
 }
 
 impl Read<'_> {
@@ -56,7 +66,7 @@ impl Read<'_> {
             // No table of the catalog: the database's shard answers, errors included.
             (_, Common::Nothing) => self.forward(statement, Target::Fixed(self.default_shard()?)),
             (_, Common::Reference) if is_read(statement, self.traits) => {
-                self.forward(statement, Target::Any)
+                self.forward(statement, self.any_copy())
             }
             (Statement::Load(load), _) => self.staged_load(load)?,
             (Statement::Explain(_), common @ Common::Apart(..)) => {
@@ -83,7 +93,7 @@ impl Read<'_> {
             false => plan,
         };
         let plan = match self.traits.named_locks {
-            true => self.with_locks(plan)?,
+            true => self.with_locks(plan, analysis.as_ref())?,
             false => plan,
         };
         match &plan {
@@ -105,6 +115,14 @@ impl Read<'_> {
             }
             _ => Err(other_statement(statement, common)),
         }
+    }
+
+    /// Where reference tables are read. Locks exclude each other only if all are taken on the same copy.
+    fn any_copy(self) -> Target {
+        let keeper = self.ctx.catalog.lock_keeper();
+        keeper
+            .filter(|_| self.traits.locking)
+            .map_or(Target::Any, Target::Fixed)
     }
 
     fn is_compound(self, statement: &Statement) -> bool {
@@ -165,13 +183,7 @@ impl Read<'_> {
                 let Plan::Forward(f) = self.forward(statement, Target::Gathered) else {
                     return Err(no_shards());
                 };
-                let together = Some(Box::new(Together {
-                    gather: Ok(gather),
-                    merge: None,
-                    partial: None,
-                    staged: None,
-                }));
-                Ok(Plan::Forward(Forward { together, ..f }))
+                Ok(Plan::Forward(f.gathered(gather)))
             }
             other => other,
         }
@@ -179,12 +191,8 @@ impl Read<'_> {
 
     /// GET_LOCK and the like exclude other sessions only if all of them ask the same server, whatever
     /// their database is.
-    fn with_locks(self, plan: Plan) -> Result<Plan, Refusal> {
-        let names_owner = |t: &Token| {
-            let name = sql::ident::name_of(self.text, *t);
-            name.is_some_and(|n| n.eq_ignore_ascii_case("IS_USED_LOCK"))
-        };
-        if self.tokens.iter().any(names_owner) {
+    fn with_locks(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+        if crate::lock_holder::compared_ids(self.text, self.tokens).is_none() {
             return Err(ReadError::UsedLock.into());
         }
         let keeper = self.ctx.catalog.lock_keeper();
@@ -193,9 +201,25 @@ impl Read<'_> {
             Plan::Forward(f) if matches!(f.target, Target::Fixed(s) if s == keeper) => {
                 Ok(Plan::Forward(f))
             }
-            Plan::Forward(f) if f.tables.is_empty() && matches!(f.target, Target::Fixed(_)) => {
+            Plan::Forward(f)
+                if matches!(f.target, Target::Any)
+                    || f.tables.is_empty() && matches!(f.target, Target::Fixed(_)) =>
+            {
                 let target = Target::Fixed(keeper);
                 Ok(Plan::Forward(Forward { target, ..f }))
+            }
+            // Its rows come to the connection that has the session's locks.
+            Plan::Forward(f) if f.access == Access::Read => {
+                let traits = Traits {
+                    named_locks: false,
+                    ..self.traits
+                };
+                let why = "one shard keeps all named locks".to_string();
+                let gather = Read { traits, ..self }.gather(Vec::new(), analysis, why)?;
+                Ok(Plan::Forward(f.gathered(Gather {
+                    place: Some(keeper),
+                    ..gather
+                })))
             }
             _ => Err(ReadError::NamedLock.into()),
         }
@@ -332,8 +356,9 @@ impl Read<'_> {
             Common::Nothing => true,
             Common::Apart(..) | Common::Sharded(_) => false,
         };
+        let may_be_copied = self.traits.named_locks && !self.names.tables.is_empty();
         self.names.information_schema && !matches!(statement, Statement::Explain(_))
-            || parseable(statement) && !by_names
+            || parseable(statement) && (!by_names || may_be_copied)
     }
 
     /// A statement that the parser does not know.
@@ -415,7 +440,7 @@ impl Read<'_> {
             match home {
                 _ if write_reference => Target::Everywhere,
                 Some(s) => Target::Fixed(s),
-                None => Target::Any,
+                None => self.any_copy(),
             }
         } else {
             Target::Keyed {

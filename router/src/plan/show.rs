@@ -158,10 +158,20 @@ impl Read<'_> {
         let database = database.or(self.ctx.database);
         let home = catalog.default_shard(database).ok_or_else(no_shards)?;
         let others = others(catalog, database, home);
+        let has_sharded = |d: &&str| {
+            let mut tables = catalog.tables.values();
+            tables.any(|t| t.name.database == *d && t.sharding().is_some())
+        };
+        let sizes_of = database.filter(|_| self.is_behind_show(b"TABLE"));
+        let sizes_of = sizes_of.filter(has_sharded).map(str::to_string);
         // The proxies have triggers of their own, which nobody is shown.
-        match others.is_empty() && !self.is_behind_show(b"TRIGGERS") {
+        match others.is_empty() && sizes_of.is_none() && !self.is_behind_show(b"TRIGGERS") {
             true => self.ask(home),
-            false => Ok(Plan::List(List { home, others })),
+            false => Ok(Plan::List(List {
+                home,
+                others,
+                sizes_of,
+            })),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Copies rows of every table into its stand-in.
 
+use super::reduce;
 use super::scratch::Scratch;
 use super::source::Sources;
 use crate::command::execute::Bound;
@@ -11,8 +12,8 @@ use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
-use router::plan::filter::FilterText;
-use router::plan::gather::{GatherRoute, GatherTable, NO_LIMIT};
+use router::plan::gather::schedule::{FetchStep, Schedule};
+use router::plan::gather::{Copied, GatherRoute, GatherTable};
 use router::plan::staged::{Staged, StagedEffect};
 use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetShadow, TargetUse, target};
@@ -73,65 +74,94 @@ pub(in crate::exec) async fn all(
     (route, bound): (&GatherRoute, Option<&Bound<'_>>),
     staged: Option<&Staged>,
 ) -> Result<Filled, Stop> {
-    let mut budget = Budget::new(worker);
-    let filtered = route.tables.iter().any(|t| t.filter.is_some());
-    let mut sources = Sources::new(worker, client, branches, (route.tables.len(), filtered));
+    let fetches = route.tables.iter().flat_map(|t| &t.fetches);
+    let filtered = fetches
+        .clone()
+        .any(|f| f.filter.is_some() || !f.links.is_empty());
+    let mut sources = Sources::new(worker, client, branches, (fetches.count(), filtered));
     if staged.is_some() {
         // What the shards need for changes, they need before the transaction uses the tables.
         sources = sources.writing();
     }
-    let (mut targets, flavor) = (Vec::new(), worker.flavor.get());
-    for copied in &route.tables {
-        let (table, name) = (&copied.table, &copied.table.name);
-        let Some(first) = copied.shards.first() else {
-            continue;
-        };
-        let columns = match staged.filter(|s| s.changes(name)) {
-            Some(staged) => {
-                let create = create_of(sources.conn(*first).await?, name).await?;
-                let target = target_of((&create, flavor), name, staged)?;
-                scratch
-                    .create(name, &target.columns, &target.create)
-                    .await?;
-                let columns = target.columns.clone();
-                targets.push((name.clone(), target));
-                columns
+    let targets = stand_ins(&mut sources, scratch, route, staged).await?;
+    let (mut schedule, mut budget) = (Schedule::new(route), Budget::new(worker));
+    while let Some(step) = schedule.step() {
+        let read = match &step {
+            FetchStep::Keys(source, link) => {
+                let keys = reduce::keys((worker, client), scratch, &source.table.name, link);
+                schedule.note_keys(link, keys.await?.as_ref());
+                continue;
             }
-            None => {
-                let shadow = shadow_of(sources.conn(*first).await?, table, flavor).await?;
-                scratch
-                    .create(name, &shadow.columns, &shadow.create)
-                    .await?;
-                if let Some(query) = table.computed() {
-                    scratch.compute(worker, client, name, query).await?;
-                    continue;
-                }
-                shadow.columns
-            }
+            FetchStep::Estimate(read) | FetchStep::Copy(read) => read,
         };
-        let mut select = select_of(name, &columns, copied.filter.as_ref());
-        select.extend_from_slice(lock_of(name, staged).as_bytes());
-        let params = copied.filter.as_ref().map_or(&[][..], |f| &f.params);
+        let name = &read.copied.table.name;
+        let columns = scratch.columns_of(name);
+        // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
+        let select = [
+            &read.select(columns)[..],
+            b" ",
+            lock_of(read.copied, staged),
+        ]
+        .concat();
         let query = Selected {
-            shards: &copied.shards,
+            shards: &read.shards,
             select: &select,
-            params,
+            params: read.params(),
             time: None,
         };
-        let batch = Batch::new(name, &columns);
-        from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await?;
+        if let FetchStep::Estimate(_) = step {
+            schedule.note_estimate(reduce::estimate(&mut sources, (query, bound)).await?);
+        } else {
+            let batch = Batch::new(name, columns);
+            from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await?;
+        }
     }
     sources.close().await?;
+    for table in route.tables.iter().map(|t| &t.table) {
+        if let Some(query) = table.computed() {
+            scratch.compute(worker, client, &table.name, query).await?;
+        }
+    }
     let bytes = budget.bytes;
     Ok(Filled { bytes, targets })
 }
 
-/// How a server locks the rows of a table that a statement reads on its way to a change.
-fn lock_of(name: &TableName, staged: Option<&Staged>) -> &'static str {
+/// Makes them all, without rows; returns those of tables that the statement may change.
+async fn stand_ins(
+    sources: &mut Sources<'_>,
+    scratch: &mut Scratch,
+    route: &GatherRoute,
+    staged: Option<&Staged>,
+) -> Result<Vec<(TableName, TargetShadow)>, Stop> {
+    let (mut targets, flavor) = (Vec::new(), sources.worker.flavor.get());
+    for copied in &route.tables {
+        let (table, name) = (&copied.table, &copied.table.name);
+        let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
+        let conn = sources.conn(*first).await?;
+        if let Some(staged) = staged.filter(|s| s.changes(name)) {
+            let target = target_of((&create_of(conn, name).await?, flavor), name, staged)?;
+            scratch
+                .create(name, &target.columns, &target.create)
+                .await?;
+            targets.push((name.clone(), target));
+        } else {
+            let shadow = shadow_of(conn, table, flavor).await?;
+            scratch
+                .create(name, &shadow.columns, &shadow.create)
+                .await?;
+        }
+    }
+    Ok(targets)
+}
+
+/// How a server locks the rows of a table: as the query says, or on its way to a change.
+fn lock_of<'c>(copied: &'c Copied, staged: Option<&Staged>) -> &'c [u8] {
     match staged {
-        None => "",
-        Some(s) if s.changes(name) && s.effect == StagedEffect::Changed => " FOR UPDATE",
-        Some(_) => " LOCK IN SHARE MODE",
+        None => &copied.lock,
+        Some(s) if s.changes(&copied.table.name) && s.effect == StagedEffect::Changed => {
+            b"FOR UPDATE"
+        }
+        Some(_) => b"LOCK IN SHARE MODE",
     }
 }
 
@@ -185,23 +215,6 @@ async fn shadow_of(
         .await?;
     let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
     Ok(shadow_of_view(&rows, &name.database, &name.table, keeps))
-}
-
-pub(in crate::exec) fn select_of(
-    name: &TableName,
-    columns: &[String],
-    filter: Option<&FilterText>,
-) -> Vec<u8> {
-    let columns: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
-    let (db, table) = (quote_name(&name.database), quote_name(&name.table));
-    let mut out = format!("SELECT {} FROM {db}.{table} ", columns.join(", ")).into_bytes();
-    if let Some(filter) = filter {
-        out.extend_from_slice(b"WHERE ");
-        out.extend_from_slice(&filter.text);
-        out.push(b'\n');
-    }
-    out.extend_from_slice(NO_LIMIT.as_bytes());
-    out
 }
 
 /// Sends a SELECT with these of the statement's parameters.

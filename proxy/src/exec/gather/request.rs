@@ -1,7 +1,6 @@
 //! What runs on the copies: the client's statement, written so that the server can open them.
 
 use super::scratch::Scratch;
-use crate::command::execute::statement_key;
 use crate::exec::request::Request;
 use crate::exec::{Run, one};
 use crate::session::waiting::Ending;
@@ -35,11 +34,5 @@ pub(in crate::exec) async fn on_copies(
     let Some(text) = ending.waits(&s.io, &s.client.info, writing).await? else {
         return Ok(request);
     };
-    Ok(match run.bound {
-        None => Request::Query(text.into()),
-        Some(bound) => {
-            let key = statement_key(s, &text, s.client.database.on_servers());
-            bound.request_with(text, key)
-        }
-    })
+    Ok(one::request_with(s, run, text))
 }

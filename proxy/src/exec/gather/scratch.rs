@@ -156,6 +156,12 @@ impl Scratch {
         Ok(())
     }
 
+    /// The columns of a temporary table that are filled.
+    pub(super) fn columns_of(&self, name: &TableName) -> &[String] {
+        let made = self.tables.iter().find(|t| t.name == *name);
+        made.map_or(&[], |t| &t.columns)
+    }
+
     /// A statement as a server can run it on the copies, with further copies where that opens each only once;
     /// `None` if it can stay. `added` is the table of an INSERT.
     pub(super) async fn opened_once(

@@ -129,7 +129,7 @@ fn pass_control(
         Control::Ok => {
             let mut ok = OkPacket::decode(payload, true)?;
             end.ok = Some(ok.clone());
-            note_session_state(end, &mut ok)?;
+            note_session_state(options, end, &mut ok)?;
             ok.status |= options.status_set;
             if let Some(id) = options.insert_id.filter(|_| ok.affected_rows > 0) {
                 ok.last_insert_id = id;
@@ -174,9 +174,15 @@ fn keep_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), 
 }
 
 /// Keeps what a shard says of the session; the client is told less.
-fn note_session_state(end: &mut RelayEnd, ok: &mut OkPacket) -> Result<(), wire::Malformed> {
+fn note_session_state(
+    options: &RelayOptions,
+    end: &mut RelayEnd,
+    ok: &mut OkPacket,
+) -> Result<(), wire::Malformed> {
     if !ok.session_state.is_empty() {
-        let for_client = wire::session_state::for_client(&ok.session_state)?;
+        let for_client = options
+            .tracking
+            .report(wire::session_state::entries(&ok.session_state)?);
         end.session_state = std::mem::replace(&mut ok.session_state, for_client);
     }
     Ok(())
@@ -204,7 +210,7 @@ fn pass_rows_end(
         io.seq = packet[3].wrapping_add(1);
         return Ok(());
     }
-    note_session_state(end, &mut ok)?;
+    note_session_state(options, end, &mut ok)?;
     ok.status |= options.status_set;
     ok.warnings = ok.warnings.saturating_add(before);
     let caps = io.capabilities;

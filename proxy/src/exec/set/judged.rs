@@ -1,7 +1,7 @@
 //! A SET whose effect is what the server says it is.
 
 use super::text::{ServerText, is_proxys};
-use super::{characteristics, check_size, on_server, value_text};
+use super::{characteristics, check_size, on_server, tracking, value_text};
 use crate::exec::Run;
 use crate::exec::read_back::is_nothing;
 use crate::session::outcome::Conditions;
@@ -22,6 +22,18 @@ pub(super) async fn run(
     list: &[Assignment],
     run: Run<'_>,
 ) -> Result<Conditions, Stop> {
+    // First, so that a value that is refused leaves everything as it was.
+    let mut tracked = Vec::new();
+    for a in list {
+        if let SetTarget::Session(name) = &a.target
+            && is_proxys(name)
+        {
+            tracked.push((
+                name,
+                tracking::checked(name, &proxys_value(s, a, run).await?)?,
+            ));
+        }
+    }
     let mut settings = None;
     let asked = ServerText::of(s, list, run)?;
     let mut conditions = Conditions::Kept;
@@ -50,13 +62,8 @@ pub(super) async fn run(
         }
     }
     let mut settings = settings.unwrap_or_else(|| (*s.client.settings.all).clone());
-    for a in list {
-        if let SetTarget::Session(name) = &a.target
-            && is_proxys(name)
-        {
-            let value = proxys_value(s, a, run).await?;
-            settings.set(name, &value);
-        }
+    for (name, value) in &tracked {
+        settings.set(name, value);
     }
     check_size(&settings)?;
     characteristics::keep(s, &settings, run).await?;

@@ -3,6 +3,7 @@
 use super::Reader;
 use super::rows::Rows;
 use crate::analyze::block::{Block, FromItem, Join, JoinKind, Meaning, NamedColumn, Piece};
+use crate::analyze::expression::is_name;
 use crate::analyze::facts::KeyColumnRef;
 use crate::analyze::instance::TableInstanceId;
 use sqlparser::ast::{BinaryOperator, Expr};
@@ -146,13 +147,5 @@ impl Join<'_> {
             JoinKind::Left => right,
             JoinKind::Right => left,
         }
-    }
-}
-
-/// True for a column and nothing else.
-pub(super) fn is_name(e: &Expr) -> bool {
-    match e {
-        Expr::Nested(e) => is_name(e),
-        e => matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)),
     }
 }

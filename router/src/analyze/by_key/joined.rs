@@ -2,11 +2,11 @@
 //! and so the same shard.
 
 use super::Reader;
-use super::edges::is_name;
 use super::rows::{Apart, Rows};
 use crate::analyze::block::{
     Block, BlockId, Body, FromItem, JoinKind, Meaning, NamedColumn, Piece, QueryId,
 };
+use crate::analyze::expression::is_name;
 use crate::analyze::instance::TableInstanceId;
 use sqlparser::ast::Expr;
 use std::rc::Rc;

@@ -57,7 +57,17 @@ impl Names {
         let instance = |(id, i): (usize, &TableInstance)| Named {
             alias: i.alias.clone(),
             database: i.database.clone(),
-            columns: known.of_instance(id),
+            columns: match i.table().filter(|t| t.definition.is_whole()) {
+                // A star leaves invisible ones out; a name finds them.
+                Some(t) => Some(
+                    t.definition
+                        .columns
+                        .iter()
+                        .map(|c| Some(c.name.clone()))
+                        .collect(),
+                ),
+                None => known.of_instance(id),
+            },
         };
         Self {
             blocks: a.blocks.iter().map(block).collect(),

@@ -71,8 +71,16 @@ impl<'s> Kinds<'s> {
                 let column = self.column(e)?;
                 (!column.auto_increment && kind(column).is_some()).then_some(())
             }
-            _ => None,
+            Expr::IsTrue(e) | Expr::IsNotTrue(e) | Expr::IsFalse(e) | Expr::IsNotFalse(e) => {
+                self.flag(e)
+            }
+            e => self.flag(e),
         }
+    }
+
+    /// A column of numbers as a condition.
+    fn flag(&self, e: &Expr) -> Option<()> {
+        (kind(self.column(e)?)? == Number).then_some(())
     }
 
     fn binary(&mut self, left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<()> {
@@ -155,7 +163,9 @@ impl<'s> Kinds<'s> {
                 let text = matches!(t.value.value, Value::SingleQuotedString(_));
                 (moment && text).then_some(Moment)
             }
-            Expr::Value(v) if matches!(v.value, Value::Number(..)) => Some(Number),
+            Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Boolean(_)) => {
+                Some(Number)
+            }
             Expr::BinaryOp {
                 left,
                 op: BinaryOperator::Plus | BinaryOperator::Minus,
@@ -209,18 +219,15 @@ impl<'s> Kinds<'s> {
     }
 }
 
-/// What a column's values are. A TIMESTAMP depends on the time zone, an ENUM is text and number, others
-/// convert what they are compared with.
+/// What a column's values are. A TIMESTAMP depends on the time zone, others convert what they are
+/// compared with.
 fn kind(column: &Column) -> Option<ComparedKind> {
-    let end = column.data_type.find(|c: char| !c.is_ascii_alphabetic());
-    let base = column
-        .data_type
-        .get(..end.unwrap_or(column.data_type.len()))?;
-    Some(match base {
+    Some(match column.base_type() {
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float"
         | "double" | "year" => Number,
         "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => Text,
         "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => Text,
+        "enum" => Text,
         "date" | "datetime" => Moment,
         _ => return None,
     })

@@ -61,6 +61,10 @@ fn restrictions(sql: &str) -> Vec<Vec<String>> {
 fn conditions_of_one_table_with_values_of_their_kind() {
     for taken in [
         "na = 5",
+        "ea = 'x'",
+        "not na",
+        "na = true",
+        "na is not false",
         "na > ? and na < 10",
         "(na = 1 or ta like 'x%')",
         "ta in ('a', 'b')",
@@ -82,7 +86,7 @@ fn conditions_of_one_table_with_values_of_their_kind() {
         "1 = 1",
         "ta = @x",
         "sa > '2026-01-01'",
-        "ea = 'x'",
+        "ta",
         "id is null",
         "rand() < na",
         "na + 1 = 5",

@@ -84,9 +84,9 @@ impl Merge {
         }
         let (mut limit, mut offset) = (None, 0);
         if let Some(l) = &self.limit {
-            limit = Some(number(l.rows, args)?);
+            limit = Some(args.count(l.rows)?);
             offset = match l.offset {
-                Some(source) => number(source, args)?,
+                Some(source) => args.count(source)?,
                 None => 0,
             };
         }
@@ -159,9 +159,7 @@ impl Merge {
                         token: *token,
                         negated: false,
                     };
-                    let n = usize::try_from(number(source, args)?)
-                        .ok()?
-                        .checked_sub(1)?;
+                    let n = usize::try_from(args.count(source)?).ok()?.checked_sub(1)?;
                     self.items.get(n)?.as_ref()?
                 }
                 key => key,
@@ -303,25 +301,6 @@ fn digits(source: Source, args: &Args<'_>) -> Option<Vec<u8>> {
         }
         Source::Param(n) => match args.params.get(usize::from(n))? {
             ParamRef::Int(n) => Some(n.to_string().into_bytes()),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// A number of LIMIT or ORDER BY.
-fn number(source: Source, args: &Args<'_>) -> Option<u64> {
-    match source {
-        Source::Literal {
-            token,
-            negated: false,
-        } => {
-            let token = args.tokens.get(token as usize)?;
-            let raw = args.text.get(token.range())?;
-            std::str::from_utf8(raw).ok()?.parse().ok()
-        }
-        Source::Param(n) => match args.params.get(usize::from(n))? {
-            ParamRef::Int(n) => u64::try_from(*n).ok(),
             _ => None,
         },
         _ => None,

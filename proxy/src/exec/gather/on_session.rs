@@ -1,0 +1,68 @@
+//! A gather on the session's own connection, where its temporary tables or its named locks are.
+
+use super::fill;
+use super::scratch::{Scratch, keep_out_of_the_log};
+use crate::exec::Run;
+use crate::session::waiting::unless_ended;
+use crate::session::{Done, Outcome, Session};
+use errors::{AvailabilityError, ReadError};
+use router::plan::gather::GatherRoute;
+
+/// Rows are read over other connections: these see nothing of a transaction, and wait for its locks.
+pub(in crate::exec) fn is_possible(s: &Session) -> bool {
+    s.client.settings.autocommit
+        && !s.branches.in_transaction()
+        && s.branches.locked().next().is_none()
+}
+
+/// Runs a read with GET_LOCK or the like.
+pub(super) async fn with_named_locks(
+    s: &mut Session,
+    route: &GatherRoute,
+    statement: Run<'_>,
+) -> Done {
+    if !is_possible(s) {
+        return Err(ReadError::NamedLock.into());
+    }
+    let variables = statement.plan.traits.reads_user_variables;
+    let keeper = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, route.scratch, variables);
+    keeper.await?.pins.named_locks = true;
+    run(s, route, statement).await
+}
+
+/// Copies the rows to the connection that the session holds on the route's shard, and runs the statement there.
+pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> Done {
+    let home = route.scratch;
+    let conn = s.branches.held(home)?.conn()?;
+    keep_out_of_the_log(conn, &s.worker, home).await?;
+    let lost = AvailabilityError::Disconnected;
+    let branch = s.branches.take(home).ok_or(lost)?;
+    // Until it is back, the session has lost what it has there.
+    let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
+    let mut scratch = Scratch::of_session(s, branch)?;
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let filling = fill::all(
+        worker,
+        client,
+        branches,
+        &mut scratch,
+        (route, run.bound),
+        None,
+    );
+    // Who ends it in the middle ends the connection with it.
+    let filled = unless_ended(worker, &s.io, &client.info, filling).await?;
+    let done = match filled {
+        Ok(_) => super::answer(s, &mut scratch, run).await,
+        Err(stop) => Err(stop),
+    };
+    if let Some(branch) = scratch.give_back(&s.worker).await {
+        s.branches.put(branch);
+        s.branches.lost_locks = had_lost;
+    }
+    done.map(|outcome| Outcome {
+        shards: route.shards(),
+        ..outcome
+    })
+}

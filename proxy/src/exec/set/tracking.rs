@@ -1,0 +1,175 @@
+//! Session tracking toward clients: the values of their session_track_ variables, and what the answer to a SET
+//! reports by them. Drivers decode results by these reports, and learn their isolation level from them.
+
+use super::text::is_proxys;
+use crate::exec::{Run, any_shard, one};
+use crate::session::settings::SessionSettings;
+use crate::session::{Session, Stop};
+use errors::SettingError;
+use shard::Settings;
+use sql::ident::quote_string;
+use sql::set::{Assignment, SetTarget};
+use wire::caps::CLIENT_SESSION_TRACK;
+use wire::session_state::StateEntry;
+
+const CHARACTER_SETS: [&str; 3] = [
+    "character_set_client",
+    "character_set_connection",
+    "character_set_results",
+];
+
+/// The literal that the session keeps for a session_track_ variable, from the one that it was given.
+pub(super) fn checked(variable: &str, literal: &str) -> Result<String, SettingError> {
+    let value = text_of(literal).to_ascii_lowercase();
+    let is_listed = |b: u8| b.is_ascii_alphanumeric() || b"_,* ".contains(&b);
+    let kept = match (variable.trim_start_matches("session_track_"), &*value) {
+        _ if literal == "DEFAULT" => Ok(literal.to_string()),
+        ("schema" | "state_change", "1" | "on") => Ok("1".to_string()),
+        ("schema" | "state_change", "0" | "off") => Ok("0".to_string()),
+        ("schema" | "state_change", _) => Err("ON or OFF"),
+        ("system_variables", list) if list.bytes().all(is_listed) => Ok(format!("'{list}'")),
+        ("system_variables", _) => Err("names of variables with commas between them, or *"),
+        ("transaction_info" | "gtids", "0" | "off") => Ok("'OFF'".to_string()),
+        ("transaction_info" | "gtids", _) => Err("OFF alone here: each shard would report its own"),
+        _ => {
+            return Err(SettingError::UnknownOwnVariable {
+                variable: variable.to_string(),
+            });
+        }
+    };
+    kept.map_err(|allowed| SettingError::OwnValue {
+        variable: variable.to_string(),
+        value,
+        allowed,
+    })
+}
+
+/// What a literal of the settings says: `'text'`, a number, or `_charset x'hex'`.
+fn text_of(literal: &str) -> String {
+    let Some((_, hex)) = literal
+        .split_once(" x'")
+        .filter(|_| literal.starts_with('_'))
+    else {
+        return plain(literal);
+    };
+    let pairs = (0..).map_while(|n| u8::from_str_radix(hex.get(2 * n..2 * n + 2)?, 16).ok());
+    String::from_utf8_lossy(&pairs.collect::<Vec<_>>()).into_owned()
+}
+
+/// The session state of the OK packet: what was assigned, whether it is another value or not.
+pub(super) async fn report(
+    s: &mut Session,
+    list: &[Assignment],
+    run: Run<'_>,
+) -> Result<Vec<u8>, Stop> {
+    if s.io.capabilities & CLIENT_SESSION_TRACK == 0 {
+        return Ok(Vec::new());
+    }
+    let mariadb = s.worker.flavor.get().mariadb;
+    let (mut known, mut others) = (Vec::new(), Vec::new());
+    let settings = &s.client.settings;
+    let names = list
+        .iter()
+        .flat_map(|a| assigned(a, mariadb));
+    for name in names.filter(|n| settings.tracking.has(n.as_bytes())) {
+        match value_of(settings, &name) {
+            Some(value) => known.push((name, value)),
+            None if is_proxys(&name) => {}
+            None => others.push(name),
+        }
+    }
+    if !others.is_empty() {
+        known.extend(shown(s, &others, run).await?);
+    }
+    let is_state = |a: &Assignment| match &a.target {
+        SetTarget::Session(name) => mariadb || name != "session_track_state_change",
+        SetTarget::Transaction { session, .. } => *session,
+        _ => true,
+    };
+    let variables = known
+        .iter()
+        .map(|(name, value)| StateEntry::Variable(name.as_bytes(), value.as_bytes()));
+    let changed = list.iter().any(is_state).then_some(StateEntry::Changed);
+    Ok(s.client.settings.tracking.report(variables.chain(changed)))
+}
+
+/// The system variables that an assignment sets.
+fn assigned(a: &Assignment, mariadb: bool) -> Vec<String> {
+    match &a.target {
+        SetTarget::Names { .. } | SetTarget::CharacterSet(_) => {
+            CHARACTER_SETS.map(String::from).into()
+        }
+        SetTarget::Session(name) => vec![name.clone()],
+        SetTarget::Transaction {
+            session: true,
+            isolation,
+            read_only,
+        } => {
+            let prefix = if mariadb { "tx" } else { "transaction" };
+            let isolation = isolation.iter().map(|_| format!("{prefix}_isolation"));
+            isolation
+                .chain(read_only.map(|_| format!("{prefix}_read_only")))
+                .collect()
+        }
+        SetTarget::UserVariable(_) | SetTarget::Transaction { .. } => Vec::new(),
+    }
+}
+
+/// Variables with their values as a server writes them (`ON`, not 1).
+async fn shown(
+    s: &mut Session,
+    names: &[String],
+    run: Run<'_>,
+) -> Result<Vec<(String, String)>, Stop> {
+    let held = s.branches.iter().next().map(|b| b.shard);
+    let shard = held.unwrap_or_else(|| any_shard(&s.branches, run.catalog, s.client.info.id));
+    let raw = s.client.settings.mode.no_backslash_escapes;
+    let names: Vec<String> = names.iter().map(|n| quote_string(n, raw)).collect();
+    let sql = format!(
+        "SHOW SESSION VARIABLES WHERE Variable_name IN ({})",
+        names.join(", ")
+    );
+    s.branches
+        .acquire_to_read(&s.worker, &s.client, shard, false)
+        .await?;
+    let answer = one::ask(s, shard, &sql).await;
+    let conn = s.branches.held(shard)?.conn()?;
+    match answer.and_then(|a| a.text_rows().map_err(|e| conn.broken(e))) {
+        Ok(rows) => Ok(rows
+            .into_iter()
+            .filter_map(|row| Some(<[String; 2]>::try_from(row).ok()?.into()))
+            .collect()),
+        Err(e) => Err(s.branches.abort_unless_server(e).await),
+    }
+}
+
+fn value_of(settings: &SessionSettings, name: &str) -> Option<String> {
+    let all = &settings.all;
+    Some(match name {
+        "autocommit" if settings.autocommit => "ON".to_string(),
+        "autocommit" => "OFF".to_string(),
+        "time_zone" => plain(all.get(name).unwrap_or("SYSTEM")),
+        "character_set_client" => all.client_charset().to_string(),
+        "character_set_results" => charset(all, all.get(name)),
+        "character_set_connection" => {
+            let collation = all.get("collation_connection").map(plain);
+            let of_collation = collation.as_deref().and_then(|c| c.split('_').next());
+            charset(all, all.get(name).or(of_collation))
+        }
+        _ => return None,
+    })
+}
+
+/// The value of a variable, or what SET NAMES gave it.
+fn charset(settings: &Settings, value: Option<&str>) -> String {
+    let names = || settings.get("names").and_then(|n| n.split(' ').next());
+    match value.or_else(names) {
+        Some(null) if null.eq_ignore_ascii_case("NULL") => String::new(),
+        Some(name) => plain(name),
+        None => "utf8mb4".to_string(),
+    }
+}
+
+fn plain(literal: &str) -> String {
+    literal.trim_matches('\'').to_string()
+}

@@ -1,0 +1,101 @@
+//! Tables of which the first rows alone matter: LIMIT of a block whose conditions and order are all about one
+//! table, and EXISTS, for which one row does.
+
+use crate::analyze::Analysis;
+use crate::analyze::block::{Block, FromItem, JoinKind, Meaning, OrderItem, Piece, Query};
+use crate::analyze::condition::source;
+use crate::analyze::instance::TableInstanceId;
+use crate::args::Source;
+
+/// How many of the rows that satisfy all restrictions of an instance matter, and which.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FirstRows {
+    /// Columns that sort them, each with true for DESC.
+    pub order: Vec<(String, bool)>,
+    /// LIMIT; `None` for one row.
+    pub limit: Option<Source>,
+    /// Rows before those of LIMIT.
+    pub offset: Option<Source>,
+}
+
+impl<'a> Analysis<'a> {
+    /// The first rows of an instance, if no others matter. SQL_CALC_FOUND_ROWS is the caller's to look for.
+    pub fn first_rows(&self, i: TableInstanceId) -> Option<FirstRows> {
+        let block = &self.blocks[self.instances[i].block];
+        if !self.is_read_exactly() || !self.gives_each_row(block, i) {
+            return None;
+        }
+        let (order, limit, offset) = match block.query {
+            None if block.instances.len() > 1 => return None,
+            None => (&block.order_by, &block.limit, &None),
+            Some(id) => {
+                // That of a UNION is not the block's.
+                self.block_of(id)?;
+                let q = &self.queries[id];
+                (&q.order_by, &q.limit, &q.offset)
+            }
+        };
+        let is_exists = || {
+            block
+                .query
+                .is_some_and(|q| self.is_exists(&self.queries[q]))
+        };
+        if limit.is_none() && !is_exists() {
+            return None;
+        }
+        let number = |piece: &Option<Piece<'_>>| match piece {
+            Some(piece) => source(self.tokens, piece.expr).map(Some),
+            None => Some(None),
+        };
+        let order = order.iter().map(|item| self.sorted_by(block, i, item));
+        Some(FirstRows {
+            order: order.collect::<Option<_>>()?,
+            limit: number(limit)?,
+            offset: number(offset)?,
+        })
+    }
+
+    /// True if each row of `i` that satisfies its restrictions gives at least one row of the block, by itself.
+    fn gives_each_row(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
+        let [item] = &block.from[..] else {
+            return false;
+        };
+        let mut kept = item;
+        while let FromItem::Join(join) = kept
+            && join.kind == JoinKind::Left
+        {
+            kept = &join.left;
+        }
+        matches!(kept, FromItem::Instance(first) if *first == i)
+            && self.restrictions(i).len() == block.conditions.len()
+            && block.group_by.is_empty()
+            && block.having.is_empty()
+            && !block.is_distinct()
+            && !self.combines_rows(block)
+    }
+
+    fn is_exists(&self, query: &Query<'_>) -> bool {
+        let word = query.tokens.and_then(|t| t.start.checked_sub(2));
+        let outline = self.outline.as_ref().zip(word);
+        outline.is_some_and(|(outline, at)| outline.is_word(at, &["EXISTS"]))
+    }
+
+    /// The column of `i` that an item of ORDER BY is.
+    fn sorted_by(
+        &self,
+        block: &Block<'a>,
+        i: TableInstanceId,
+        item: &OrderItem<'a>,
+    ) -> Option<(String, bool)> {
+        let mut named = item.value.plain_column()?;
+        if let Meaning::Item(n) = named.meaning {
+            named = block.value(n)?.plain_column()?;
+        }
+        let table = self.instances[i].table().filter(|t| !t.is_view())?;
+        let column = table.definition.column(&named.name.last()?.value)?;
+        // How much of a long value is compared depends on the session and on the server's plan.
+        let is_long = ["text", "blob", "json"].map(|t| column.base_type().ends_with(t));
+        let fits = named.meaning == Meaning::Instance(i) && !is_long.contains(&true);
+        fits.then(|| (column.name.clone(), item.is_descending))
+    }
+}

@@ -1,0 +1,119 @@
+//! Fetches: the reads that fill the copy of a table, each with the rows that some of its uses need.
+
+use crate::analyze::Analysis;
+use crate::analyze::first_rows::FirstRows;
+use crate::analyze::instance::TableInstanceId;
+use crate::analyze::link::Link;
+use crate::analyze::restriction::Restriction;
+use crate::args::Args;
+use crate::plan::filter::FilterText;
+use catalog::Table;
+use sql::ident::quote_name;
+
+/// Uses of one table whose conditions are put together.
+const USES_MAX: usize = 16;
+
+/// What one instance of a table needs of its rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct TableUse {
+    instance: TableInstanceId,
+    restrictions: Vec<Restriction>,
+    links: Vec<Link>,
+    first: Option<FirstRows>,
+}
+
+/// All uses of a table in a statement: a row that one of them needs is needed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Uses(Vec<TableUse>);
+
+/// One read of a table for one execution.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Fetch {
+    /// The instances that have all their rows once it is done.
+    pub serves: Vec<TableInstanceId>,
+    /// Which rows; `None` for all.
+    pub filter: Option<FilterText>,
+    /// Other tables whose values may make them fewer.
+    pub links: Vec<Link>,
+    /// ORDER BY and LIMIT, if the first rows of each shard do.
+    pub first: Option<String>,
+}
+
+impl Uses {
+    /// `counts_all` if the statement counts the rows that LIMIT leaves out. `None` if all rows are needed.
+    pub(super) fn of(
+        a: &Analysis<'_>,
+        links: &[Link],
+        table: &Table,
+        counts_all: bool,
+    ) -> Option<Self> {
+        let is_use = |i: &usize| a.instances[*i].table().is_some_and(|t| t.id == table.id);
+        let instances: Vec<_> = (0..a.instances.len()).filter(is_use).collect();
+        if instances.len() > USES_MAX || !a.is_understood || a.doubt.is_some() {
+            return None;
+        }
+        let is_alone = instances.len() == 1;
+        // Should a row change between two fetches and come twice, its key makes that an error.
+        let has_key = table
+            .definition
+            .unique_keys
+            .iter()
+            .any(|k| k.name == "PRIMARY");
+        let uses = instances.into_iter().map(|instance| {
+            let leads_here = |l: &&Link| l.to.0 == instance && (is_alone || has_key);
+            TableUse {
+                instance,
+                restrictions: a.restrictions(instance),
+                links: links.iter().filter(leads_here).cloned().collect(),
+                // Rows of another use could tie with the first ones, and lack their partners.
+                first: a.first_rows(instance).filter(|_| is_alone && !counts_all),
+            }
+        });
+        Some(Self(uses.collect()))
+    }
+
+    /// The fetches with the values of an execution: one for each use where links may help, else one for all.
+    pub(super) fn fetches(&self, args: &Args<'_>) -> Vec<Fetch> {
+        let each: Vec<Fetch> = self.0.iter().map(|u| u.fetch(args)).collect();
+        let needs_all = |f: &Fetch| f.filter.is_none() && f.links.is_empty();
+        let is_linked = each.iter().any(|f| !f.links.is_empty());
+        if each.len() < 2 || is_linked && !each.iter().any(needs_all) {
+            return each;
+        }
+        let filters: Option<Vec<_>> = each.into_iter().map(|f| f.filter).collect();
+        vec![Fetch {
+            serves: self.0.iter().map(|u| u.instance).collect(),
+            filter: filters.and_then(|all| FilterText::joined(all, " OR ")),
+            ..Fetch::default()
+        }]
+    }
+}
+
+impl TableUse {
+    fn fetch(&self, args: &Args<'_>) -> Fetch {
+        let all = self.restrictions.iter();
+        let sent: Vec<_> = all.filter_map(|r| FilterText::of(r, args)).collect();
+        let is_exact = sent.len() == self.restrictions.len();
+        let first = self.first.as_ref().filter(|_| is_exact);
+        Fetch {
+            serves: vec![self.instance],
+            filter: FilterText::joined(sent, " AND "),
+            links: self.links.clone(),
+            first: first.and_then(|first| order_and_limit(first, args)),
+        }
+    }
+}
+
+fn order_and_limit(first: &FirstRows, args: &Args<'_>) -> Option<String> {
+    // Servers differ in what LIMIT 0 means to EXISTS.
+    let limit = first.limit.map_or(Some(1), |n| args.count(n))?.max(1);
+    let rows = limit.checked_add(first.offset.map_or(Some(0), |n| args.count(n))?)?;
+    let item = |(column, is_descending): &(String, bool)| {
+        quote_name(column) + if *is_descending { " DESC" } else { "" }
+    };
+    let order: Vec<String> = first.order.iter().map(item).collect();
+    Some(match order.is_empty() {
+        true => format!("LIMIT {rows}"),
+        false => format!("ORDER BY {} LIMIT {rows}", order.join(", ")),
+    })
+}

@@ -1,0 +1,196 @@
+//! The order in which the fetches of a gather run, and what each asks for: the one with the fewest rows goes
+//! first, and its values find the rows of the next. Questions go out, answers come in; the proxy asks.
+
+use super::fetch::Fetch;
+use super::key_set::KeySet;
+use super::{Copied, GatherRoute, NO_LIMIT};
+use crate::analyze::instance::TableInstanceId;
+use crate::analyze::link::Link;
+use crate::plan::filter::FilterText;
+use crate::plan::forward::Shards;
+use sql::ident::{quote_name, quote_qualified};
+use std::collections::BTreeMap;
+
+/// Bytes of the key sets in all fetches of one table, well below max_allowed_packet's default of 16 MiB.
+pub const KEY_SET_BYTES_MAX: usize = 2 << 20;
+
+/// What to do next.
+#[derive(Debug)]
+pub enum FetchStep<'r> {
+    /// Read the values that the copy of this table has in the link's column, for [`Schedule::note_keys`].
+    Keys(&'r Copied, &'r Link),
+    /// Ask how many rows a read would give, for [`Schedule::note_estimate`].
+    Estimate(TableRead<'r>),
+    /// Copy the rows of a read.
+    Copy(TableRead<'r>),
+}
+
+/// A fetch with all that is known by now.
+#[derive(Debug, Clone)]
+pub struct TableRead<'r> {
+    /// The table.
+    pub copied: &'r Copied,
+    /// Where its rows may be.
+    pub shards: Shards,
+    /// Which of them; `None` for all.
+    pub filter: Option<FilterText>,
+    fetch: &'r Fetch,
+}
+
+impl<'r> TableRead<'r> {
+    /// Before anything is known of other tables.
+    pub fn of(copied: &'r Copied, fetch: &'r Fetch) -> Self {
+        Self {
+            copied,
+            shards: copied.shards.clone(),
+            filter: fetch.filter.clone(),
+            fetch,
+        }
+    }
+
+    /// The SELECT of some columns, without a locking clause.
+    pub fn select(&self, columns: &[String]) -> Vec<u8> {
+        let columns: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
+        let name = &self.copied.table.name;
+        let table = quote_qualified(&name.database, &name.table);
+        let mut out = format!("SELECT {} FROM {table} ", columns.join(", ")).into_bytes();
+        if let Some(filter) = &self.filter {
+            out.extend_from_slice(b"WHERE ");
+            out.extend_from_slice(&filter.text);
+            out.push(b'\n');
+        }
+        out.extend_from_slice(self.fetch.first.as_deref().unwrap_or(NO_LIMIT).as_bytes());
+        out
+    }
+
+    /// Numbers of the statement's parameters that the SELECT has, in its order.
+    pub fn params(&self) -> &[u16] {
+        self.filter.as_ref().map_or(&[], |f| &f.params)
+    }
+
+    fn and(&mut self, condition: FilterText) {
+        let both = self.filter.take().into_iter().chain([condition]);
+        self.filter = FilterText::joined(both.collect(), " AND ");
+    }
+
+    fn is_of(&self, copied: &Copied) -> bool {
+        self.copied.table.name == copied.table.name
+    }
+
+    fn bytes(&self) -> usize {
+        self.filter.as_ref().map_or(0, |f| f.text.len())
+    }
+}
+
+/// A fetch that has not run.
+#[derive(Debug)]
+struct Pending<'r> {
+    read: TableRead<'r>,
+    /// Links whose values are not known yet.
+    open: Vec<&'r Link>,
+    /// Rows that it would give now.
+    estimate: Option<u64>,
+}
+
+/// The fetches of one execution.
+#[derive(Debug)]
+pub struct Schedule<'r> {
+    pending: Vec<Pending<'r>>,
+    done: Vec<TableRead<'r>>,
+    /// The tables of instances that have all their rows.
+    complete: BTreeMap<TableInstanceId, &'r Copied>,
+}
+
+impl<'r> Schedule<'r> {
+    /// Of all tables that are not computed.
+    pub fn new(route: &'r GatherRoute) -> Self {
+        let pending = route.reads().map(|read| Pending {
+            open: read.fetch.links.iter().collect(),
+            read,
+            estimate: None,
+        });
+        Self {
+            pending: pending.collect(),
+            done: Vec::new(),
+            complete: BTreeMap::new(),
+        }
+    }
+
+    /// `None` once all is copied. A question is repeated until its answer is noted.
+    pub fn step(&mut self) -> Option<FetchStep<'r>> {
+        loop {
+            for link in self.pending.iter().flat_map(|p| &p.open) {
+                if let Some(source) = self.complete.get(&link.from.0) {
+                    return Some(FetchStep::Keys(source, link));
+                }
+            }
+            let next = match self.pending.iter().position(|p| !self.gains_by_waiting(p)) {
+                Some(next) => next,
+                None => {
+                    if let Some(p) = self.pending.iter().find(|p| p.estimate.is_none()) {
+                        return Some(FetchStep::Estimate(p.read.clone()));
+                    }
+                    (0..self.pending.len()).min_by_key(|n| self.pending[*n].estimate)?
+                }
+            };
+            if let Some(read) = self.take(next) {
+                return Some(FetchStep::Copy(read));
+            }
+        }
+    }
+
+    /// The answer to [`FetchStep::Keys`]; `None` if they are too many.
+    pub fn note_keys(&mut self, asked: &Link, keys: Option<&KeySet>) {
+        for p in &mut self.pending {
+            for link in p.open.extract_if(.., |link| link.from == asked.from) {
+                let Some(keys) = keys else { continue };
+                p.estimate = None;
+                let (read, column) = (&mut p.read, &link.to.1);
+                let Some(condition) = keys.condition(column) else {
+                    read.shards.clear();
+                    continue;
+                };
+                let room = KEY_SET_BYTES_MAX / read.copied.fetches.len();
+                if read.bytes() + condition.text.len() > room {
+                    continue;
+                }
+                read.and(condition);
+                let sharding = read.copied.table.sharding();
+                if let Some(shards) = sharding.and_then(|s| keys.shards(s, column)) {
+                    read.shards.retain(|s| shards.contains(s));
+                }
+            }
+        }
+    }
+
+    /// The answer to [`FetchStep::Estimate`].
+    pub fn note_estimate(&mut self, rows: u64) {
+        if let Some(asked) = self.pending.iter_mut().find(|p| p.estimate.is_none()) {
+            asked.estimate = Some(rows);
+        }
+    }
+
+    fn gains_by_waiting(&self, p: &Pending<'_>) -> bool {
+        let will_come = |link: &&Link| {
+            let mut others = self.pending.iter();
+            others.any(|other| other.read.fetch.serves.contains(&link.from.0))
+        };
+        !p.read.shards.is_empty() && p.open.iter().any(will_come)
+    }
+
+    /// Takes a fetch as done. Returns the read of its rows that are not there yet, if there may be any.
+    fn take(&mut self, n: usize) -> Option<TableRead<'r>> {
+        let wanted = self.pending.remove(n).read;
+        let served = wanted.fetch.serves.iter().map(|i| (*i, wanted.copied));
+        self.complete.extend(served);
+        if wanted.shards.is_empty() {
+            return None;
+        }
+        let mut new = wanted.clone();
+        for earlier in self.done.iter().filter(|d| d.is_of(wanted.copied)) {
+            new.and(earlier.filter.as_ref()?.not_true());
+        }
+        self.done.push(wanted);
+        Some(new)
+    }
+}

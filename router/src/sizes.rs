@@ -1,0 +1,73 @@
+//! Sizes in information_schema.TABLES: a shard knows those of its own part of a sharded table, so a query that
+//! shows them reads a derived table in which they are the sums over all shards.
+
+use crate::own_triggers::in_place_of;
+use catalog::TableName;
+use sql::ident::{name_of, quote_name};
+use sql::splice::Splices;
+use sql::{Flavor, Op, Token, TokenKind};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+/// The columns of sizes, as information_schema.TABLES and as SHOW TABLE STATUS call them.
+pub const SIZE_COLUMNS: [(&str, &str); 4] = [
+    ("TABLE_ROWS", "Rows"),
+    ("DATA_LENGTH", "Data_length"),
+    ("INDEX_LENGTH", "Index_length"),
+    ("DATA_FREE", "Data_free"),
+];
+
+/// Sums over all shards, in the order of [`SIZE_COLUMNS`].
+pub type TotalSizes = BTreeMap<TableName, [u64; SIZE_COLUMNS.len()]>;
+
+/// True if a query may show a size: it names one, or has a star that is not that of COUNT(*).
+pub(crate) fn may_be_shown(text: &[u8], tokens: &[Token]) -> bool {
+    let is_size = |name: String| SIZE_COLUMNS.iter().any(|c| name.eq_ignore_ascii_case(c.0));
+    has_star(tokens) || tokens.iter().filter_map(|t| name_of(text, *t)).any(is_size)
+}
+
+fn has_star(tokens: &[Token]) -> bool {
+    let is = |t: &Token, op| t.kind == TokenKind::Op(op);
+    let mut pairs = tokens.windows(2);
+    pairs.any(|p| is(&p[1], Op::Star) && !is(&p[0], Op::LParen) && !is(&p[0], Op::RParen))
+}
+
+/// The query with the sums in it. `columns` are all those of information_schema.TABLES.
+pub fn with_totals(
+    (database, flavor): (Option<&str>, Flavor),
+    (text, tokens): (&[u8], &[Token]),
+    columns: &[String],
+    totals: &TotalSizes,
+) -> Vec<u8> {
+    // MariaDB shows the name of a column as the query writes it, but not that of a derived table.
+    let names = tokens.iter().filter_map(|t| name_of(text, *t));
+    let keeps_spelling = flavor.mariadb && !has_star(tokens);
+    let written: Vec<String> = names.filter(|_| keeps_spelling).collect();
+    let item = |column: &String| {
+        let name = written.iter().find(|n| n.eq_ignore_ascii_case(column));
+        let size = SIZE_COLUMNS.iter().position(|c| c.0 == column);
+        let value = size.map_or_else(|| quote_name(column), |n| total(n, totals));
+        format!("{value} AS {}", quote_name(name.unwrap_or(column)))
+    };
+    let items: Vec<String> = columns.iter().map(item).collect();
+    let query = format!(
+        "(SELECT {} FROM information_schema.TABLES)",
+        items.join(", ")
+    );
+    let mut splices = Splices::default();
+    for (range, with) in in_place_of(("TABLES", &query), database, text, tokens) {
+        splices.replace(range, with);
+    }
+    splices.apply(text)
+}
+
+/// Names are compared as bytes: their case counts, and no character set of a client can change them.
+fn total(size: usize, totals: &TotalSizes) -> String {
+    let mut out = "CAST(CASE CONCAT(HEX(TABLE_SCHEMA), '00', HEX(TABLE_NAME))".to_string();
+    for (name, sizes) in totals {
+        let bytes = name.database.bytes().chain([0]).chain(name.table.bytes());
+        let hex: String = bytes.map(|b| format!("{b:02X}")).collect();
+        let _ = write!(out, " WHEN '{hex}' THEN {}", sizes[size]);
+    }
+    format!("{out} ELSE {} END AS UNSIGNED)", SIZE_COLUMNS[size].0)
+}
