@@ -15,6 +15,9 @@ pub struct ProxyConfig {
     pub listen: SocketAddr,
     /// Threads that serve clients; 0 means one a core.
     pub workers: usize,
+    /// Pipelined statements in flight from which a worker no longer interrupts other threads for each packet
+    /// (SCHED_BATCH); 0 for never.
+    pub batch_from_statements: u16,
     /// Client connections at once.
     pub max_connections: usize,
     /// Longest statement and longest parameter, in bytes.
@@ -62,6 +65,7 @@ impl Default for ProxyConfig {
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], 3307)),
             workers: 0,
+            batch_from_statements: 6,
             max_connections: 20_000,
             max_allowed_packet_bytes: 64 << 20,
             connections_per_user_max: 0,

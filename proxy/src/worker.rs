@@ -1,5 +1,6 @@
 //! One worker: what the sessions of one thread share. Nothing here is ever touched by another thread.
 
+mod batching;
 pub(crate) mod in_use;
 mod kept_tables;
 pub(crate) mod lock_waits;
@@ -52,6 +53,8 @@ pub(crate) struct Worker {
     /// The version of the shards' accounts and addresses that the pools are for.
     pools_of: Cell<u64>,
     pipelines: Pipelines,
+    /// How its thread is scheduled.
+    pub batching: batching::Batching,
     /// Plans by digest.
     pub plans: RefCell<PlanCache<CachedPlan>>,
     /// Digests of statements whose groups have texts longer than servers sort by; they outlive plans.
@@ -100,6 +103,7 @@ impl Worker {
             lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
             pools_of: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
+            batching: batching::Batching::new(shared.config.batch_from_statements),
             plans: RefCell::new(PlanCache::new(plan_bytes)),
             long_groups: RefCell::default(),
             statement_variables: RefCell::default(),
@@ -190,6 +194,7 @@ impl Worker {
     }
 
     fn housekeeping(&self) {
+        self.batching.forget_past_load();
         self.refresh_modes();
         let idle_ms = self.shared.config.idle_timeout_s.saturating_mul(1000);
         self.shared.registry.end_idle(self.index, idle_ms);

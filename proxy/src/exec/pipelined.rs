@@ -113,6 +113,8 @@ async fn request(
     if !pipe.submit(&s.slot, Expect::Result, write) {
         return Ok(None);
     }
+    let worker = s.worker.clone();
+    let _in_flight = worker.batching.begin();
     let mut in_parts = false;
     loop {
         let news = match slot_news(s).await {
