@@ -2,7 +2,7 @@
 //! collations, so that a statement on it means and shows the same.
 
 use sql::cursor::Cursor;
-use sql::ident::{name_of, quote_name};
+use sql::ident::{name_of, quote_name, quote_qualified};
 use sql::splice::excerpt;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind, TokenRange};
 use std::collections::BTreeSet;
@@ -20,6 +20,17 @@ pub struct Shadow {
     pub create: String,
     /// Its columns, in order.
     pub columns: Vec<String>,
+    /// The same without a key, if its only one is a primary key of whole numbers.
+    pub keyless: Option<Keyless>,
+}
+
+/// A stand-in that keeps rows as they come: it is filled three times as fast, and can only be read through.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Keyless {
+    /// CREATE TEMPORARY TABLE.
+    pub create: String,
+    /// The places of the primary key's columns, by which rows must come.
+    pub order: Vec<usize>,
 }
 
 /// Makes one from what SHOW CREATE TABLE says. `keeps` says which columns a statement may use, and `shows`
@@ -64,14 +75,43 @@ pub fn shadow(
             *part = part.replace(" AUTO_INCREMENT", "");
         }
     }
+    let (name, options) = (quote_qualified(database, table), d.options(end)?);
+    let create = |parts: &[String], engine: &str| {
+        format!(
+            "CREATE TEMPORARY TABLE {name} ({}) ENGINE={engine}{options}",
+            parts.join(", ")
+        )
+    };
+    let keyless = integer_key(&keys, &parts).map(|order| {
+        let mut parts = parts.clone();
+        order
+            .iter()
+            .for_each(|n| parts[*n] = parts[*n].replace(" AUTO_INCREMENT", ""));
+        let create = create(&parts, "MyISAM");
+        Keyless { create, order }
+    });
     parts.extend(keys);
-    let (db, name) = (quote_name(database), quote_name(table));
-    let create = format!(
-        "CREATE TEMPORARY TABLE {db}.{name} ({}) ENGINE=InnoDB{}",
-        parts.join(", "),
-        d.options(end)?
-    );
-    Ok(Shadow { create, columns })
+    let create = create(&parts, "InnoDB");
+    Ok(Shadow {
+        create,
+        columns,
+        keyless,
+    })
+}
+
+/// The places among the definitions of columns that the only key has, if that is an ascending primary key of
+/// whole numbers.
+fn integer_key(keys: &[String], columns: &[String]) -> Option<Vec<usize>> {
+    let [key] = keys else { return None };
+    let names = key.strip_prefix("PRIMARY KEY (")?.strip_suffix(')')?;
+    let place = |name: &str| {
+        let types = [" tinyint", " smallint", " mediumint", " int", " bigint"];
+        let is_integer = |rest: &str| types.iter().any(|t| rest.starts_with(t));
+        columns
+            .iter()
+            .position(|c| c.strip_prefix(name).is_some_and(is_integer))
+    };
+    names.split(',').map(place).collect()
 }
 
 /// Makes one for a view from the rows of SHOW FULL COLUMNS.
@@ -118,7 +158,11 @@ pub fn shadow_of_view(
     let (db, name) = (quote_name(database), quote_name(table));
     let parts = parts.join(", ");
     let create = format!("CREATE TEMPORARY TABLE {db}.{name} ({parts}) ENGINE=InnoDB");
-    Shadow { create, columns }
+    Shadow {
+        create,
+        columns,
+        keyless: None,
+    }
 }
 
 /// The text of SHOW CREATE TABLE and its tokens.

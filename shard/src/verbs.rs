@@ -2,7 +2,6 @@
 //! does is planned and travels with it ([`crate::ServerConn::confirm`] sends it alone); the others are
 //! run and answered.
 
-mod binary_log;
 pub mod branch;
 mod changes;
 pub mod clock;
@@ -16,5 +15,6 @@ pub mod rows_found;
 pub mod savepoint;
 pub mod session;
 pub mod status;
+mod temporary_tables;
 pub mod transaction;
 pub mod warnings;

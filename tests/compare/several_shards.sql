@@ -223,3 +223,9 @@ sorted: SELECT RELEASE_ALL_LOCKS()
 CREATE TABLE unseen (k INT PRIMARY KEY, n BIGINT INVISIBLE) COMMENT 'shard by hash(k)'
 INSERT INTO unseen (k, n) VALUES (70, 70), (71, 1)
 SELECT COUNT(*) FROM doc WHERE EXISTS (SELECT 1 FROM unseen WHERE k = n)
+-- Rows that tie in a window follow their primary key, also where their copy has none.
+CREATE TABLE tied (a INT, id BIGINT UNSIGNED AUTO_INCREMENT, g INT, t TEXT, PRIMARY KEY (id, a)) COMMENT 'shard by hash(a)'
+INSERT INTO tied VALUES (4, 300, 1, 'a'), (-1, 2, 1, 'b'), (5, 2, 0, 'c'), (1, 2, 1, NULL), (2, 1, 0, 'e'), (7, 256, 0, 'f'), (3, 257, 1, 'g'), (6, 9, 1, 'h')
+SELECT a, id, t, ROW_NUMBER() OVER (ORDER BY g), LAG(t) OVER (ORDER BY g) FROM tied ORDER BY a
+SELECT a, id, ROW_NUMBER() OVER () FROM tied WHERE g = 1 ORDER BY a
+SELECT a, RANK() OVER (ORDER BY g) FROM tied FORCE INDEX (PRIMARY) ORDER BY a

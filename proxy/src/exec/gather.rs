@@ -6,6 +6,7 @@
 
 pub(crate) mod definition;
 pub(super) mod fill;
+mod in_order;
 pub(super) mod on_session;
 mod reduce;
 pub(super) mod request;

@@ -46,6 +46,7 @@ pub(super) async fn run(
         return Ok(Merged::Unfit);
     };
     let query = Selected {
+        order: &[],
         shards: &route.shards,
         select: &route.select,
         params: &route.select_params,

@@ -57,6 +57,8 @@ pub struct GatherTable {
     lock: Option<TokenRange>,
     /// It is a view: its definition tells no columns.
     pub is_view: bool,
+    /// The statement reads its rows once, from first to last, and shows nothing of its keys.
+    pub needs_no_key: bool,
 }
 
 /// A table with what is copied of it for one execution.
@@ -252,7 +254,25 @@ impl Read<'_> {
             let (why, block) = (gather.why, block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
+        if let ([table], Some(a)) = (&mut gather.tables[..], analysis) {
+            table.needs_no_key = self.is_window_over_one_table(a);
+        }
         Ok(gather)
+    }
+
+    /// A server puts the rows of a window into a table of its own, whose columns have no keys.
+    fn is_window_over_one_table(self, a: &Analysis<'_>) -> bool {
+        let words = ["INDEX", "KEY", "_rowid"];
+        let mut names = self.tokens.iter().filter_map(|t| name_of(self.text, *t));
+        let names_key = names.any(|name| words.iter().any(|w| name.eq_ignore_ascii_case(w)));
+        let has_window = |b: &Block<'_>| {
+            let mut pieces = b.pieces().into_iter();
+            b.instances.len() == 1 && b.around.is_none() && pieces.any(|p| a.class(p).has_window)
+        };
+        let tables: Vec<_> = a.instances.iter().filter(|i| i.table().is_some()).collect();
+        a.is_read_exactly()
+            && !names_key
+            && matches!(tables[..], [one] if has_window(&a.blocks[one.block]))
     }
 
     /// True if a column that a view divides for is more than shown, or sorted by: it has digits that copies
@@ -358,6 +378,7 @@ impl Read<'_> {
             name: t.name.clone(),
             columns,
             is_view: t.is_view(),
+            needs_no_key: false,
             uses,
             lock: None,
             rows: match &t.placement {

@@ -1,5 +1,6 @@
 //! Copies rows of every table into its stand-in.
 
+use super::in_order::InOrder;
 use super::reduce;
 use super::scratch::Scratch;
 use super::source::Sources;
@@ -95,10 +96,10 @@ pub(in crate::exec) async fn all(
             FetchStep::Estimate(read) | FetchStep::Copy(read) => read,
         };
         let name = &read.copied.table.name;
-        let columns = scratch.columns_of(name);
+        let (columns, order) = scratch.columns_of(name);
         // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
         let select = [
-            &read.select(columns)[..],
+            &read.select(columns, &order)[..],
             b" ",
             lock_of(read.copied, staged),
         ]
@@ -107,6 +108,7 @@ pub(in crate::exec) async fn all(
             shards: &read.shards,
             select: &select,
             params: read.params(),
+            order: &order,
             time: None,
         };
         if let FetchStep::Estimate(_) = step {
@@ -146,9 +148,7 @@ async fn stand_ins(
             targets.push((name.clone(), target));
         } else {
             let shadow = shadow_of(conn, table, flavor).await?;
-            scratch
-                .create(name, &shadow.columns, &shadow.create)
-                .await?;
+            scratch.create_shadow(table, shadow, flavor).await?;
         }
     }
     Ok(targets)
@@ -237,6 +237,8 @@ pub(in crate::exec) struct Selected<'q> {
     pub shards: &'q [ShardId],
     pub select: &'q [u8],
     pub params: &'q [u16],
+    /// Places of the columns that each shard sorts by, and that rows are merged by; none for any order.
+    pub order: &'q [usize],
     /// NOW() in it, for all of them.
     pub time: Option<&'q str>,
 }
@@ -279,7 +281,7 @@ async fn from_shards(
             let stream = start(conn, query.select, (query.params, bound)).await?;
             streams.add(shard, stream);
         }
-        copy(sources, &mut streams, scratch, batch, budget).await
+        copy(sources, (&mut streams, query.order), scratch, batch, budget).await
     };
     let copied: Result<(), Stop> = work.await;
     let copied = copied.map_err(|stop| of_structure(sources.worker, &streams, stop));
@@ -311,7 +313,7 @@ fn of_structure(worker: &Worker, streams: &Streams, stop: Stop) -> Stop {
 
 async fn copy(
     sources: &mut Sources<'_>,
-    streams: &mut Streams,
+    streams: (&mut Streams, &[usize]),
     scratch: &mut Scratch,
     mut batch: Batch,
     budget: &mut Budget,
@@ -328,12 +330,13 @@ async fn copy(
 
 async fn rows(
     sources: &mut Sources<'_>,
-    streams: &mut Streams,
+    (streams, order): (&mut Streams, &[usize]),
     scratch: &mut Scratch,
     batch: &mut Batch,
     budget: &mut Budget,
 ) -> Result<(), Stop> {
-    while let Some(n) = streams.next_of_any(sources).await? {
+    let mut merge = InOrder::new(order, streams);
+    while let Some(n) = merge.next(streams, sources).await? {
         let (shard, stream) = streams.get(n);
         let row = stream.row();
         budget.spend(row.len())?;

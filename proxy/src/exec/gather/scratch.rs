@@ -7,11 +7,13 @@ use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
+use router::plan::gather::GatherTable;
 use router::plan::gather::opened_once::{copy_name, opened_once};
 use router::{Refusal, Traits};
+use schema::shadow::Shadow;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
 use sql::ident::{quote_name, quote_qualified};
-use sql::{LexMode, Lexed};
+use sql::{Flavor, LexMode, Lexed};
 use std::rc::Rc;
 
 /// Settings under which rows are copied: what is stored is taken as it is (zero dates, the 31st of
@@ -79,6 +81,8 @@ struct Made {
     name: TableName,
     /// Its columns that are filled.
     columns: Vec<String>,
+    /// Places of those by which its rows must come; none if a key sorts them.
+    order: Vec<usize>,
 }
 
 impl Scratch {
@@ -152,14 +156,46 @@ impl Scratch {
     ) -> Result<(), ShardError> {
         self.conn()?.run(sql).await?;
         let (name, columns) = (name.clone(), columns.to_vec());
-        self.tables.push(Made { name, columns });
+        self.tables.push(Made {
+            name,
+            columns,
+            order: Vec::new(),
+        });
         Ok(())
     }
 
-    /// The columns of a temporary table that are filled.
-    pub(super) fn columns_of(&self, name: &TableName) -> &[String] {
+    /// Makes the stand-in of a table that is only read; on MariaDB without a key if it needs none.
+    pub(super) async fn create_shadow(
+        &mut self,
+        table: &GatherTable,
+        shadow: Shadow,
+        flavor: Flavor,
+    ) -> Result<(), ShardError> {
+        let (create, order) = match shadow
+            .keyless
+            .filter(|_| table.needs_no_key && flavor.mariadb)
+        {
+            // Its engine cannot encrypt.
+            Some(keyless) if !self.conn()?.encrypts_temporary_tables().await? => {
+                (keyless.create, keyless.order)
+            }
+            _ => (shadow.create, Vec::new()),
+        };
+        self.conn()?.run(&create).await?;
+        let (name, columns) = (table.name.clone(), shadow.columns);
+        self.tables.push(Made {
+            name,
+            columns,
+            order,
+        });
+        Ok(())
+    }
+
+    /// The columns of a temporary table that are filled, and the places of those by which rows must come.
+    pub(super) fn columns_of(&self, name: &TableName) -> (&[String], Vec<usize>) {
         let made = self.tables.iter().find(|t| t.name == *name);
-        made.map_or(&[], |t| &t.columns)
+        made.map(|t| (&t.columns[..], t.order.clone()))
+            .unwrap_or_default()
     }
 
     /// A statement as a server can run it on the copies, with further copies where that opens each only once;

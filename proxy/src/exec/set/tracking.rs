@@ -68,9 +68,7 @@ pub(super) async fn report(
     let mariadb = s.worker.flavor.get().mariadb;
     let (mut known, mut others) = (Vec::new(), Vec::new());
     let settings = &s.client.settings;
-    let names = list
-        .iter()
-        .flat_map(|a| assigned(a, mariadb));
+    let names = list.iter().flat_map(|a| assigned(a, mariadb));
     for name in names.filter(|n| settings.tracking.has(n.as_bytes())) {
         match value_of(settings, &name) {
             Some(value) => known.push((name, value)),

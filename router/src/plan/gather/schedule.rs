@@ -48,8 +48,8 @@ impl<'r> TableRead<'r> {
         }
     }
 
-    /// The SELECT of some columns, without a locking clause.
-    pub fn select(&self, columns: &[String]) -> Vec<u8> {
+    /// The SELECT of some columns, sorted by those at the places in `order`, without a locking clause.
+    pub fn select(&self, columns: &[String], order: &[usize]) -> Vec<u8> {
         let columns: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
         let name = &self.copied.table.name;
         let table = quote_qualified(&name.database, &name.table);
@@ -58,6 +58,10 @@ impl<'r> TableRead<'r> {
             out.extend_from_slice(b"WHERE ");
             out.extend_from_slice(&filter.text);
             out.push(b'\n');
+        }
+        if !order.is_empty() {
+            let numbers: Vec<String> = order.iter().map(|n| (n + 1).to_string()).collect();
+            out.extend_from_slice(format!("ORDER BY {} ", numbers.join(", ")).as_bytes());
         }
         out.extend_from_slice(self.fetch.first.as_deref().unwrap_or(NO_LIMIT).as_bytes());
         out

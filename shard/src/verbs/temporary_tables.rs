@@ -1,4 +1,4 @@
-//! What of temporary tables goes to replicas.
+//! Where a server writes what temporary tables hold.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
@@ -8,5 +8,11 @@ impl ServerConn {
     pub async fn logs_temporary_tables(&mut self) -> Result<bool, ShardError> {
         let sql = "SELECT @@log_bin AND @@binlog_format <> 'ROW'";
         Ok(self.run_own(sql).await?.number() == Some(1))
+    }
+
+    /// True if a MariaDB server encrypts InnoDB's temporary tables on its disk.
+    pub async fn encrypts_temporary_tables(&mut self) -> Result<bool, ShardError> {
+        let sql = "SELECT @@innodb_encrypt_temporary_tables";
+        Ok(self.run(sql).await?.number() != Some(0))
     }
 }
