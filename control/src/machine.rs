@@ -39,22 +39,14 @@ pub(crate) async fn inspect(
     Ok(out)
 }
 
-/// MariaDB shows disks by a plugin; MySQL has nothing of the kind.
 async fn disk(subject: &str, conn: &mut ServerConn) -> Result<Finding, ShardError> {
-    let sql = "SELECT d.Path, d.Total, d.Used FROM information_schema.DISKS d \
-               WHERE @@datadir LIKE CONCAT(d.Path, '%') ORDER BY LENGTH(d.Path) DESC LIMIT 1";
-    let found = match rows(conn, sql).await {
-        Ok(found) => found,
-        Err(ShardError::Server { .. }) => Vec::new(),
-        Err(e) => return Err(e),
-    };
-    let number = |n: usize| found.first().and_then(|r| r.get(n)?.parse::<u64>().ok());
-    let (Some(total), Some(used)) = (number(1).filter(|t| *t > 0), number(2)) else {
+    let Some(disk) = conn.disk_space().await? else {
         let text = "its free space is not visible from here (on MariaDB: INSTALL SONAME 'disks')";
         return Ok(Finding::ok(subject, text));
     };
-    let percent = used.saturating_mul(100) / total;
-    let free_gib = (total - used.min(total)) as f64 / 1024.0 / 1024.0;
+    let all_bytes = disk.used_bytes.saturating_add(disk.free_bytes);
+    let percent = disk.used_bytes.saturating_mul(100) / all_bytes.max(1);
+    let free_gib = disk.free_bytes as f64 / f64::from(1 << 30);
     let text = format!("its disk is {percent} % full, {free_gib:.1} GiB are free");
     let severity = match percent {
         p if p >= USED_PERCENT_CRITICAL => Severity::Critical,

@@ -1,6 +1,7 @@
 //! Redistributions that a DBA orders: from what is wanted to the tables and their new placements.
 
 pub(crate) mod advice;
+mod forecast;
 mod part;
 mod referred;
 mod views;
@@ -11,7 +12,7 @@ use advice::{PartitionLoads, of_group, weights};
 use catalog::reshard::{Goal, Moved, NewReshard, ReshardLimits};
 use catalog::{
     Answer, Catalog, Change, Command, Function, GroupId, JobId, Placement, Rejected, ShardId,
-    Sharding, Table,
+    Sharding, State, Table,
 };
 use meta_client::MetaError;
 use part::{key_values, with_partition_on};
@@ -49,7 +50,8 @@ pub(crate) async fn start(
     wanted: Wanted,
 ) -> Result<(Answer, Vec<String>), MetaError> {
     let catalog = cluster.catalog();
-    check_versions(cluster).await?;
+    let state = cluster.meta.state().await?;
+    check_versions(&state)?;
     let flavor = cluster.shards.flavor();
     let loads = match wanted.what {
         ReshardWhat::Spread { by_load: true, .. } => cluster.proxies.partitions().await,
@@ -61,13 +63,16 @@ pub(crate) async fn start(
             "there is nothing to move: every row is where it is to be",
         ));
     }
-    let (mut notes, mut obstacles) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
     for job in &jobs {
-        let found = examine(cluster.meta.clone(), cluster.shards.clone(), job).await;
-        let found = found.map_err(|e| refused(e.to_string()))?;
-        notes.extend(described(&found));
-        obstacles.extend(found.obstacles);
+        let examined = examine(cluster.meta.clone(), cluster.shards.clone(), job).await;
+        found.push(examined.map_err(|e| refused(e.to_string()))?);
     }
+    let (room, too_full) = forecast::room(&found);
+    let mut notes: Vec<_> = found.iter().flat_map(described).chain(room).collect();
+    notes.extend(forecast::time(&found, &wanted.limits, &state.past_reshards));
+    let obstacles = found.into_iter().flat_map(|f| f.obstacles);
+    let obstacles: BTreeSet<_> = obstacles.chain(too_full).collect();
     if !obstacles.is_empty() {
         return Err(refused(Vec::from_iter(obstacles).join("; ")));
     }
@@ -102,8 +107,7 @@ pub(crate) async fn rehearsed(cluster: &Cluster, job: JobId) -> Result<Rehearsal
 }
 
 /// Proxies of another version do not know that tables can be held.
-async fn check_versions(cluster: &Cluster) -> Result<(), MetaError> {
-    let state = cluster.meta.state().await?;
+fn check_versions(state: &State) -> Result<(), MetaError> {
     let own = env!("CARGO_PKG_VERSION");
     let other = state.incarnations.values().find(|i| i.version != own);
     match other {

@@ -143,8 +143,12 @@ impl Lane {
 
     /// Copies until something fails.
     pub(crate) async fn run(mut self) {
-        let (state, mut rests_until) = (self.state.clone(), Instant::now());
+        let state = self.state.clone();
+        let (mut last_stretch, mut ended) = ((0, Duration::ZERO), Instant::now());
         loop {
+            // By the limits of now: one that is lifted ends the rest.
+            let (rate, percent) = (&self.shared.rows_per_second, &self.shared.work_percent);
+            let rests_until = ended + throttle::rest(last_stretch, rate.get(), percent.get());
             let step = async {
                 let _turn = state.turn.lock().await;
                 let changed = self.copy_changes().await?;
@@ -156,11 +160,7 @@ impl Lane {
                 Ok::<_, Trouble>((changed, copied, began.elapsed()))
             };
             match step.await {
-                Ok((_, Some(rows), took)) => {
-                    let (rate, percent) = (&self.shared.rows_per_second, &self.shared.work_percent);
-                    let rest = throttle::rest((rows, took), rate.get(), percent.get());
-                    rests_until = Instant::now() + rest;
-                }
+                Ok((_, Some(rows), took)) => (last_stretch, ended) = ((rows, took), Instant::now()),
                 Ok((true, None, _)) => {}
                 Ok((false, None, _)) => {
                     self.readers.clear_idle();

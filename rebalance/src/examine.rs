@@ -19,6 +19,7 @@ use schema::size::of_table;
 use schema::users::{Spread, in_the_way};
 use shard::{ServerConn, ShardDirectory};
 use sql::Flavor;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What must be so on every server whose rows move: the setting, the value, and what it is needed for.
@@ -51,6 +52,8 @@ pub struct Estimate {
     pub rows: u64,
     /// About how many bytes they take.
     pub bytes: u64,
+    /// How many of these each of the shards gets, if the rows are spread evenly.
+    pub each_bytes: u64,
 }
 
 /// What was found.
@@ -60,6 +63,8 @@ pub struct Examined {
     pub estimates: Vec<Estimate>,
     /// What stands in the way, with what to do about it.
     pub obstacles: Vec<String>,
+    /// Room on the disks of shards by their names, where their servers show it.
+    pub free_bytes: BTreeMap<String, u64>,
 }
 
 /// Looks at the tables, as the catalog has them, and at the servers.
@@ -121,6 +126,9 @@ pub async fn examine(
     for shard in concerned {
         let mut conn = servers.plain(shard).await?;
         of_server(&mut conn, &mut out.obstacles).await?;
+        if let Some(disk) = conn.disk_space().await? {
+            out.free_bytes.insert(servers.name(shard), disk.free_bytes);
+        }
     }
     for table in &route.tables {
         let estimate = estimate(&servers, table, &mut out.obstacles).await?;
@@ -245,6 +253,10 @@ async fn estimate(
         shards: shards.collect(),
         rows,
         bytes,
+        each_bytes: match table.to {
+            Placement::Reference => bytes,
+            _ => bytes / table.targets.len().max(1) as u64,
+        },
     })
 }
 

@@ -27,21 +27,23 @@ const DOUBT_PAUSE: Duration = Duration::from_millis(300);
 pub(crate) fn fingerprint(table: &TableDefinition) -> String {
     let part = |c: &Column| {
         let name = quote_name(&c.name);
-        match c.data_type.starts_with("float") {
+        let value = match c.base_type() {
             // As text it would lose digits.
-            true => format!("{name} + 0e0"),
-            false => format!("CAST({name} AS BINARY)"),
-        }
+            "float" => format!("{name} + 0e0"),
+            // Together they could be longer than max_allowed_packet, which makes NULL of everything.
+            long if ["text", "blob", "json"].iter().any(|t| long.ends_with(t)) => {
+                format!("SHA2({name}, 256)")
+            }
+            _ => format!("CAST({name} AS BINARY)"),
+        };
+        // The length says where a value ends, whatever it has in it.
+        format!("IFNULL(OCTET_LENGTH({name}), -1), {value}")
     };
-    let stored = || table.columns.iter().filter(|c| c.generated.is_none());
-    let parts: Vec<_> = stored().map(part).collect();
-    let nulls: Vec<_> = stored()
-        .map(|c| format!("ISNULL({})", quote_name(&c.name)))
-        .collect();
+    let stored = table.columns.iter().filter(|c| c.generated.is_none());
+    let parts: Vec<_> = stored.map(part).collect();
     format!(
-        "CAST(CONV(LEFT(SHA2(CONCAT_WS(',', {}, CONCAT({})), 256), 16), 16, 10) AS UNSIGNED)",
-        parts.join(", "),
-        nulls.join(", ")
+        "CAST(CONV(LEFT(SHA2(CONCAT_WS(',', {}), 256), 16), 16, 10) AS UNSIGNED)",
+        parts.join(", ")
     )
 }
 

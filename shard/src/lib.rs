@@ -43,6 +43,7 @@ pub use profile::Profile;
 pub use rows::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
 pub use settings::Settings;
 pub use timeouts::Timeouts;
+pub use verbs::disk::DiskSpace;
 pub use verbs::kept::BranchName;
 pub use verbs::kill::kill_query;
 pub use verbs::transaction::{Begin, NextTransaction};

@@ -5,6 +5,7 @@
 pub mod branch;
 mod changes;
 pub mod clock;
+pub(crate) mod disk;
 pub mod globals;
 pub mod insert_id;
 pub mod kept;

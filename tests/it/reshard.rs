@@ -2,6 +2,7 @@
 //! nobody is told of it.
 
 mod advice;
+mod checks;
 mod counters;
 mod family;
 mod faults;

@@ -41,6 +41,8 @@ async fn write(shared: Arc<Shared>, first: u64) {
             continue;
         };
         while !shared.stop.load(Ordering::Relaxed) {
+            // Else the table grows faster than many rounds can move it.
+            tokio::time::sleep(Duration::from_millis(10)).await;
             id += 1;
             let sql = format!(
                 "INSERT INTO ledger.row VALUES ({id}, {}, 'row {id}')",

@@ -1,4 +1,4 @@
-//! A bar for each redistribution, until all are where they are to go by themselves.
+//! A bar for each redistribution and for each of its tables, until all are where they are to go by themselves.
 
 use super::list;
 use crate::cli::Format;
@@ -23,12 +23,60 @@ fn is_there(r: &ReshardView) -> bool {
     }
 }
 
-fn bar(all: &MultiProgress, job: u64) -> Result<ProgressBar, Failed> {
-    let style = "{prefix:>4} {bar:32} {pos:>10} of {len} rows  {msg}";
-    let style = ProgressStyle::with_template(style).map_err(|e| e.to_string())?;
-    let bar = all.add(ProgressBar::new(0).with_style(style.progress_chars("##-")));
-    bar.set_prefix(job.to_string());
-    Ok(bar)
+/// The bars by job and table; the job's own has no table.
+struct Bars {
+    screen: MultiProgress,
+    style: ProgressStyle,
+    all: BTreeMap<(u64, Option<String>), ProgressBar>,
+}
+
+impl Bars {
+    fn new() -> Result<Self, Failed> {
+        let style = "{prefix:>4} {bar:32} {pos:>10} of {len} rows  {msg}";
+        let style = ProgressStyle::with_template(style).map_err(|e| e.to_string())?;
+        Ok(Self {
+            screen: MultiProgress::new(),
+            style: style.progress_chars("##-"),
+            all: BTreeMap::new(),
+        })
+    }
+
+    fn show(&mut self, r: &ReshardView) {
+        let mut above = self.draw(r, None, r.rows());
+        above.set_prefix(r.job.to_string());
+        above.set_message(message(r));
+        for table in &r.tables {
+            let (rows, phase) = match table.compared {
+                _ if r.is_switched() => (table.copied, "switched"),
+                0 => (table.copied, "copied"),
+                rows => (rows, "compared"),
+            };
+            above = self.draw(r, Some((&table.name, &above)), (rows, table.total));
+            above.set_message(format!("{} {phase}", table.name));
+        }
+    }
+
+    /// The bar of a job, or that of a table below another bar.
+    fn draw(
+        &mut self,
+        r: &ReshardView,
+        table: Option<(&str, &ProgressBar)>,
+        (done, total): (u64, u64),
+    ) -> ProgressBar {
+        let key = (r.job, table.map(|(name, _)| name.to_string()));
+        let bar = self.all.entry(key).or_insert_with(|| {
+            let bar = ProgressBar::new(0).with_style(self.style.clone());
+            match table {
+                Some((_, above)) => self.screen.insert_after(above, bar),
+                None => self.screen.add(bar),
+            }
+        });
+        // Nothing is known yet: an empty bar, not a full one.
+        let total = total.max(1);
+        bar.set_length(total);
+        bar.set_position(if r.is_switched() { total } else { done });
+        bar.clone()
+    }
 }
 
 fn message(r: &ReshardView) -> String {
@@ -36,6 +84,12 @@ fn message(r: &ReshardView) -> String {
     let (copied, total) = r.rows();
     if let Some(left) = (total - copied).checked_div(r.rows_per_second) {
         out += &format!(", {} rows/s, {left} s left", r.rows_per_second);
+    }
+    if !r.is_switched() {
+        out += &format!(
+            ", lag {} ms, pause at most {} ms",
+            r.lag_ms, r.limits.pause_ms_max
+        );
     }
     if let Some(ms) = r.pause_ms.filter(|_| r.is_switched()) {
         out += &format!("; statements waited {ms} ms");
@@ -57,36 +111,23 @@ pub(super) enum Until {
 
 /// Shows them. Ends with 0 once they are there, also if nobody sees the bars.
 pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> Shown {
-    let all = MultiProgress::new();
-    let mut bars: BTreeMap<u64, ProgressBar> = BTreeMap::new();
+    let mut bars = Bars::new()?;
     loop {
         let now = list(client).await?;
         let ours = now.iter().filter(|r| jobs.contains(&r.job));
         let (mut left, mut last) = (0, BTreeMap::new());
         for r in ours {
-            let bar = match bars.entry(r.job) {
-                std::collections::btree_map::Entry::Occupied(known) => known.into_mut(),
-                std::collections::btree_map::Entry::Vacant(free) => free.insert(bar(&all, r.job)?),
-            };
-            let (copied, total) = r.rows();
-            // Nothing is known yet: an empty bar, not a full one.
-            bar.set_length(total.max(1));
-            bar.set_position(if r.is_switched() {
-                total.max(1)
-            } else {
-                copied
-            });
-            bar.set_message(message(r));
+            bars.show(r);
             left += usize::from(until == Until::Over || !is_there(r));
             last.insert(r.job, message(r));
         }
         if left == 0 {
-            bars.values().for_each(ProgressBar::abandon);
+            bars.all.values().for_each(ProgressBar::abandon);
             if client.format == Format::Json {
                 let ours = now.iter().filter(|r| jobs.contains(&r.job));
                 return json(&ours.collect::<Vec<_>>());
             }
-            if all.is_hidden() {
+            if bars.screen.is_hidden() {
                 last.iter()
                     .for_each(|(job, what)| println!("{job}: {what}"));
             }

@@ -1,0 +1,82 @@
+//! What the redistributions of one order take together: room on the disks of their targets, and time.
+
+use catalog::past::ReshardRecord;
+use catalog::reshard::ReshardLimits;
+use rebalance::examine::Examined;
+use std::collections::BTreeMap;
+
+/// A new copy is on a disk twice for a while: as a table, and in the binary log.
+const TIMES_ON_DISK: u64 = 2;
+/// Rows and bytes copied and compared in a second on a small machine (docs/performance.md).
+const USUAL_ROWS_PER_S: u64 = 30_000;
+const USUAL_BYTES_PER_S: u64 = 8 << 20;
+/// The time of a redistribution with fewer rows says nothing about copying.
+const MEASURED_ROWS_MIN: u64 = 100_000;
+
+/// Notes on the targets' disks, and obstacles for those that are too full.
+pub(super) fn room(found: &[Examined]) -> (Vec<String>, Vec<String>) {
+    let mut needed: BTreeMap<&String, u64> = BTreeMap::new();
+    for estimate in found.iter().flat_map(|f| &f.estimates) {
+        for shard in &estimate.shards {
+            *needed.entry(shard).or_default() += TIMES_ON_DISK * estimate.each_bytes;
+        }
+    }
+    let (mut notes, mut obstacles) = (Vec::new(), Vec::new());
+    for (shard, bytes) in needed {
+        let needs = format!(
+            "{shard} needs about {} MiB for new copies and their binary log",
+            bytes.div_ceil(1 << 20)
+        );
+        match found.iter().find_map(|f| f.free_bytes.get(shard)) {
+            Some(free) if *free < bytes => obstacles.push(format!(
+                "{needs}, and has {} MiB free: make room, or move less at a time",
+                free >> 20
+            )),
+            Some(free) => notes.push(format!("{needs}, and has {} MiB free", free >> 20)),
+            None => notes.push(format!("{needs}; its free space is not visible from here")),
+        }
+    }
+    (notes, obstacles)
+}
+
+/// How long copying and comparing take; `None` if nothing is copied.
+pub(super) fn time<'r>(
+    found: &[Examined],
+    limits: &ReshardLimits,
+    past: impl IntoIterator<Item = &'r ReshardRecord>,
+) -> Option<String> {
+    let copied = found
+        .iter()
+        .flat_map(|f| &f.estimates)
+        .filter(|e| !e.shards.is_empty());
+    let (rows, bytes) = copied
+        .map(|e| (e.rows, e.bytes))
+        .reduce(|a, b| (a.0 + b.0, a.1 + b.1))?;
+    let rate =
+        |r: &ReshardRecord| (r.rows * 1000).checked_div(r.switched_ms?.checked_sub(r.began_ms)?);
+    // The others may have waited for a person.
+    let fastest = past
+        .into_iter()
+        .filter(|r| r.rows >= MEASURED_ROWS_MIN)
+        .filter_map(rate)
+        .max();
+    let usual = (rows / USUAL_ROWS_PER_S).max(bytes / USUAL_BYTES_PER_S);
+    let (seconds, by) = match fastest.filter(|rate| *rate > USUAL_ROWS_PER_S) {
+        Some(rate) => (
+            usual * USUAL_ROWS_PER_S / rate,
+            "the speed of this cluster's fastest redistribution",
+        ),
+        None => (usual, "the speed of a small machine"),
+    };
+    let seconds = seconds * 100 / u64::from(limits.work_percent_max.max(1));
+    let (seconds, by) = match rows.checked_div(limits.rows_per_second) {
+        Some(limited) if limited > seconds => (limited, "the limit of rows per second"),
+        _ => (seconds, by),
+    };
+    let time = match seconds {
+        0..120 => format!("{} s", seconds.max(1)),
+        120..7_200 => format!("{} minutes", seconds / 60),
+        _ => format!("{} hours", seconds / 3_600),
+    };
+    Some(format!("copying and comparing take about {time} at {by}"))
+}
