@@ -123,6 +123,7 @@ impl Planned {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
         let mut traits = Traits::of(text, tokens);
+        traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
         if ctx.in_own {
             // DATABASE() is not what a connection would say.
             traits.session_values |= virtual_tables::asks_for_current(text, tokens);
@@ -270,6 +271,10 @@ impl Read<'_> {
             | Statement::Insert(_)
             | Statement::Update
             | Statement::Delete
+            | Statement::Call
+            | Statement::Load(_)
+            | Statement::Other
+            | Statement::Ddl(_)
             | Statement::Do
                 if self.traits.last_value =>
             {

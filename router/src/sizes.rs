@@ -2,6 +2,7 @@
 //! shows them reads a derived table in which they are the sums over all shards.
 
 use crate::own_triggers::in_place_of;
+use crate::traits::is_word;
 use catalog::TableName;
 use sql::ident::{name_of, quote_name};
 use sql::splice::Splices;
@@ -23,13 +24,20 @@ pub type TotalSizes = BTreeMap<TableName, [u64; SIZE_COLUMNS.len()]>;
 /// True if a query may show a size: it names one, or has a star that is not that of COUNT(*).
 pub(crate) fn may_be_shown(text: &[u8], tokens: &[Token]) -> bool {
     let is_size = |name: String| SIZE_COLUMNS.iter().any(|c| name.eq_ignore_ascii_case(c.0));
-    has_star(tokens) || tokens.iter().filter_map(|t| name_of(text, *t)).any(is_size)
+    has_star(text, tokens) || tokens.iter().filter_map(|t| name_of(text, *t)).any(is_size)
 }
 
-fn has_star(tokens: &[Token]) -> bool {
+fn has_star(text: &[u8], tokens: &[Token]) -> bool {
     let is = |t: &Token, op| t.kind == TokenKind::Op(op);
-    let mut pairs = tokens.windows(2);
-    pairs.any(|p| is(&p[1], Op::Star) && !is(&p[0], Op::LParen) && !is(&p[0], Op::RParen))
+    let pairs = tokens.windows(2);
+    // EXISTS (SELECT * shows nothing.
+    let exists = tokens
+        .windows(4)
+        .filter(|w| is_word(text, w[0], b"EXISTS") && is(&w[3], Op::Star));
+    pairs
+        .filter(|p| is(&p[1], Op::Star) && !is(&p[0], Op::LParen) && !is(&p[0], Op::RParen))
+        .count()
+        > exists.count()
 }
 
 /// The query with the sums in it. `columns` are all those of information_schema.TABLES.
@@ -41,7 +49,7 @@ pub fn with_totals(
 ) -> Vec<u8> {
     // MariaDB shows the name of a column as the query writes it, but not that of a derived table.
     let names = tokens.iter().filter_map(|t| name_of(text, *t));
-    let keeps_spelling = flavor.mariadb && !has_star(tokens);
+    let keeps_spelling = flavor.mariadb && !has_star(text, tokens);
     let written: Vec<String> = names.filter(|_| keeps_spelling).collect();
     let item = |column: &String| {
         let name = written.iter().find(|n| n.eq_ignore_ascii_case(column));
@@ -58,6 +66,7 @@ pub fn with_totals(
     for (range, with) in in_place_of(("TABLES", &query), database, text, tokens) {
         splices.replace(range, with);
     }
+    splices.keep_column_names(text, tokens);
     splices.apply(text)
 }
 

@@ -86,6 +86,19 @@ pub(crate) fn has_from(text: &[u8], tokens: &[Token]) -> bool {
     pairs.any(|(t, next)| word(t, b"FROM") && !word(next, b"DUAL") || word(t, b"TABLE"))
 }
 
+/// True for a statement that reads or changes a table.
+pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
+    let changes = |t: &Token| {
+        [&b"INSERT"[..], b"REPLACE", b"UPDATE"]
+            .iter()
+            .any(|w| crate::traits::is_word(text, *t, w))
+    };
+    let is_call = tokens
+        .get(1)
+        .is_some_and(|t| t.kind == sql::TokenKind::Op(sql::Op::LParen));
+    tokens.first().is_some_and(changes) && !is_call || has_from(text, tokens)
+}
+
 /// Of any table, since a trigger may write a table that has others.
 fn has_harmful_trigger(catalog: &catalog::Catalog) -> bool {
     let mut tables = catalog.tables.values();

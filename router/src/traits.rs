@@ -180,7 +180,7 @@ impl Traits {
 
     fn system_variable(&mut self, raw: &[u8]) {
         let name = String::from_utf8_lossy(raw).to_ascii_lowercase();
-        match name.rsplit(['.', '@']).next().unwrap_or_default() {
+        match variable_name(&name) {
             // The name stands apart: `@@session/**/.x`, `@@session.`x``.
             "session" | "local" | "global" | "" => {
                 (self.last_insert_id, self.diagnostics) = (true, true);
@@ -221,6 +221,20 @@ impl Traits {
             || self.stored_code
             || self.diagnostics)
     }
+}
+
+/// The name of a system variable without its at signs, its scope and its quotes.
+pub fn variable_name(written: &str) -> &str {
+    let last = written.rsplit(['.', '@']).next().unwrap_or_default();
+    last.trim_matches('`')
+}
+
+/// True if a statement has `sequence.CURRVAL`, which is LASTVAL() under sql_mode ORACLE.
+pub(crate) fn has_currval(text: &[u8], tokens: &[Token]) -> bool {
+    let is_it = |t: Token| name_of(text, t).is_some_and(|n| n.eq_ignore_ascii_case("CURRVAL"));
+    tokens
+        .windows(2)
+        .any(|p| p[0].kind == TokenKind::Op(Op::Dot) && is_it(p[1]))
 }
 
 /// True if the token is this word (upper case), in any case.

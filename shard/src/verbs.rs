@@ -14,6 +14,7 @@ pub mod locks;
 pub mod ping;
 pub mod rows_found;
 pub mod savepoint;
+mod sequence;
 pub mod session;
 pub mod status;
 mod temporary_tables;

@@ -229,3 +229,25 @@ INSERT INTO tied VALUES (4, 300, 1, 'a'), (-1, 2, 1, 'b'), (5, 2, 0, 'c'), (1, 2
 SELECT a, id, t, ROW_NUMBER() OVER (ORDER BY g), LAG(t) OVER (ORDER BY g) FROM tied ORDER BY a
 SELECT a, id, ROW_NUMBER() OVER () FROM tied WHERE g = 1 ORDER BY a
 SELECT a, RANK() OVER (ORDER BY g) FROM tied FORCE INDEX (PRIMARY) ORDER BY a
+-- Values of the session are no positions, and no parts of their neighbours.
+sorted: SELECT COUNT(*) FROM tied GROUP BY @@in_transaction, @@pseudo_thread_id
+SELECT a FROM tied WHERE@@`pseudo_thread_id` = CONNECTION_ID() ORDER BY @@in_transaction, a
+SELECT COUNT(*) FROM (SELECT USER() 'me', 1 `current_user`) q WHERE me = USER() AND q.current_user = 1
+DO 1 / 0
+UPDATE tied SET g = @@warning_count
+SELECT SUM(g) FROM tied
+-- Rows that are left out of copies hide no error, and come no second time.
+CREATE TABLE dated (id INT PRIMARY KEY, x INT, d DATE NOT NULL) COMMENT 'shard by hash(id)'
+INSERT INTO dated VALUES (1, 2, '0000-00-00'), (2, 1, '0000-00-00'), (4, 70, '2026-01-01'), (5, 70, '2026-01-01')
+SELECT COUNT(*) FROM doc WHERE n = (SELECT x FROM dated WHERE id > 2)
+SELECT COUNT(*) FROM dated p JOIN dated q ON p.x = q.id WHERE p.d IS NULL
+UPDATE IGNORE dated SET id = id + 3 ORDER BY id LIMIT 1
+SELECT id, x FROM dated ORDER BY id
+-- Bytes that stand for no letter stay what they are.
+CREATE TABLE unlettered (id INT, c VARCHAR(9) CHARSET cp1250, t TEXT CHARSET cp1250, PRIMARY KEY (id, c)) COMMENT 'shard by hash(id)'
+INSERT INTO unlettered VALUES (1, x'81', x'83'), (2, x'83', 'ž'), (4, x'81', NULL), (5, '?', ''), (6, 'Ž', x'88')
+SELECT COUNT(*) FROM unlettered a JOIN unlettered b ON a.c = b.c WHERE a.id < 2
+UPDATE unlettered SET id = id + 100
+INSERT INTO unlettered SELECT id + 100, c, t FROM unlettered
+SELECT id, HEX(c), HEX(t) FROM unlettered ORDER BY id
+FLUSH TABLES unlettered, dated

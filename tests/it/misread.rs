@@ -411,3 +411,33 @@ async fn a_space_can_make_an_aggregate_a_stored_function() {
     let built_in: Vec<i32> = c.query("SELECT max (v) FROM t").await.unwrap();
     assert_eq!(built_in, [20]);
 }
+
+#[tokio::test]
+async fn a_sequence_is_a_table_and_its_last_value_is_no_other_sessions() {
+    let (mut c, _) = database().await;
+    run(
+        &mut c,
+        &[
+            "CREATE SEQUENCE s",
+            "SET sql_mode = ORACLE",
+            "SELECT s.nextval",
+        ],
+    )
+    .await;
+    for sql in [
+        "SELECT s.currval",
+        "SELECT s . `CurrVal`",
+        "SET @v = s.currval",
+        "CREATE TABLE t (a INT DEFAULT LASTVAL(s))",
+        "CREATE VIEW v AS SELECT s.currval",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
+    }
+    run(
+        &mut c,
+        &["SET sql_mode = DEFAULT", "DROP TABLE IF EXISTS s"],
+    )
+    .await;
+    assert_eq!(error_of(&mut c, "SELECT NEXTVAL(s)").await.0, 1146);
+    assert_eq!(error_of(&mut c, "DROP TABLE s").await.0, 1051);
+}

@@ -57,6 +57,10 @@ pub async fn are_added_up(c: &mut Conn) {
         status["Create_time"],
         Value::Date(2020.., 1..=12, ..)
     ));
+    c.query_drop(format!("SET @n = (SELECT SUM(table_rows) {here})"))
+        .await
+        .unwrap();
+    assert_eq!(c.query_first("SELECT @n").await.unwrap(), Some(80));
     // Columns are called the same, whether there is something to add up or not.
     let mut names = Vec::new();
     for table in ["parts", "same"] {

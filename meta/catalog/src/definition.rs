@@ -55,6 +55,18 @@ pub struct Column {
 }
 
 impl Column {
+    /// True for a text that may not come back the same from UTF-8: servers store bytes that stand for no
+    /// letter of its character set (0x81 of cp1250, 0xE9 of ascii), and convert them to `?`.
+    pub fn may_change_in_utf8(&self) -> bool {
+        let is_whole = ["utf", "ucs2", "latin1_", "binary"]
+            .iter()
+            .any(|c| self.collation.starts_with(c));
+        let is_text = ["char", "text"]
+            .iter()
+            .any(|t| self.base_type().ends_with(t));
+        is_text && !self.collation.is_empty() && !is_whole
+    }
+
     /// The first word of its type: `bigint` of `bigint(20) unsigned`.
     pub fn base_type(&self) -> &str {
         let mut words = self.data_type.split(|c: char| !c.is_ascii_alphanumeric());

@@ -120,7 +120,7 @@ impl Change<'_> {
             return Err(DdlError::OwnSchema { what: "a view" }.into());
         }
         let traits = Traits::of(run.text, tokens);
-        let of_connection = traits.named_locks || traits.last_insert_id || traits.last_value;
+        let of_connection = traits.named_locks || traits.last_insert_id;
         if of_connection || traits.session_values {
             return Err(DdlError::ViewOfConnection.into());
         }

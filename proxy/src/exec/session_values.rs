@@ -2,14 +2,10 @@
 //! like, and the clients' triggers that of all triggers.
 
 use crate::session::client_state::ClientState;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_string;
 use sql::lexer::{Op, Token, TokenKind};
-use sql::outline::Outline;
-use sql::splice::{Splices, excerpt};
+use sql::splice::Splices;
 
-/// Longest name that a server gives a column of an answer, and one of a derived table.
-const ALIAS_BYTES_MAX: usize = 255;
-const COLUMN_NAME_BYTES_MAX: usize = 64;
 /// A number that is a BIGINT by its length.
 const BIG: u64 = 1_000_000_000_000;
 
@@ -20,51 +16,44 @@ pub(crate) fn replace(client: &ClientState, text: &[u8], tokens: &[Token]) -> Ve
         splices.replace(range, with);
     }
     let of_server = router::lock_holder::compared_ids(text, tokens).unwrap_or_default();
-    let mut replaced = Vec::new();
+    let keeps_conditions = !router::stored_code::opens_tables(text, tokens);
     for (i, t) in tokens.iter().enumerate() {
         let called = |n: usize, op| {
             tokens
                 .get(i + n)
                 .is_some_and(|t| t.kind == TokenKind::Op(op))
         };
+        let before = i.checked_sub(1).map(|b| tokens[b]);
         let is_call = called(1, Op::LParen) && called(2, Op::RParen);
         if is_call && router::names::has_column_list(text, tokens, i)
+            || before.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
             || of_server.contains(&(i as u32))
         {
             continue;
         }
-        let Some(value) = value_of(client, &text[t.range()], t.kind, is_call) else {
+        let value = match t.kind {
+            TokenKind::SysVar => variable(client, &text[t.range()], keeps_conditions),
+            TokenKind::Word => function(client, &text[t.range()], is_call),
+            _ => None,
+        };
+        let Some(value) = value else {
             continue;
         };
         let last = if is_call { i + 2 } else { i };
         let range = t.start as usize..tokens[last].end as usize;
-        splices.replace(range, value);
-        replaced.push(i as u32);
+        splices.replace(range, apart(&value, tokens.get(last + 1)));
     }
-    keep_names(text, tokens, &replaced, &mut splices);
+    splices.keep_column_names(text, tokens);
     splices.apply(text)
 }
 
-/// Columns keep the names that they would have had, although these tokens (ascending) are replaced.
-fn keep_names(text: &[u8], tokens: &[Token], replaced: &[u32], splices: &mut Splices) {
-    let outline = Outline::new(text, tokens).filter(|_| !replaced.is_empty());
-    for (item, is_outermost) in outline.iter().flat_map(Outline::unnamed_items) {
-        let first = replaced.get(replaced.partition_point(|at| *at < item.start));
-        let place = item.bytes(tokens);
-        let max = if is_outermost {
-            ALIAS_BYTES_MAX
-        } else {
-            COLUMN_NAME_BYTES_MAX
-        };
-        if first.is_none_or(|at| *at >= item.end) || place.len() > max {
-            continue;
-        }
-        let name = excerpt(text, tokens, item);
-        // A name has no NUL, and no character of four bytes.
-        let is_name = |n: &&str| n.chars().all(|c| c != '\0' && c.len_utf8() < 4);
-        if let Some(name) = std::str::from_utf8(&name).ok().filter(is_name) {
-            splices.replace(place.end..place.end, format!(" AS {} ", quote_name(name)));
-        }
+/// A value written so that it becomes no part of its neighbours, and no position in ORDER BY or GROUP BY.
+fn apart(value: &str, next: Option<&Token>) -> String {
+    let is_before_text = next.is_some_and(|t| t.kind == TokenKind::Str);
+    match value.as_bytes().first() {
+        Some(b'0'..=b'9') => format!(" COALESCE({value})"),
+        Some(b'\'') if is_before_text => format!(" CONCAT({value})"),
+        _ => format!(" {value} "),
     }
 }
 
@@ -100,24 +89,26 @@ fn own_variable(client: &ClientState, name: &str) -> Option<String> {
     }
 }
 
-fn value_of(client: &ClientState, word: &[u8], kind: TokenKind, is_call: bool) -> Option<String> {
+/// A statement that opens a table begins with no conditions, else it `keeps_conditions` of the one before.
+fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Option<String> {
+    let name = String::from_utf8_lossy(written).to_ascii_uppercase();
+    let conditions = |n| Some(count(if keeps_conditions { n } else { 0 }));
+    match router::traits::variable_name(&name) {
+        // It becomes a part of the statement.
+        odd if !odd.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => None,
+        own if own.starts_with("SESSION_TRACK_") => tracking(client, &name, own),
+        own if own.starts_with("SHARDWRIGHT_") => own_variable(client, own),
+        "WARNING_COUNT" => conditions(client.last.diagnostics.count()),
+        "ERROR_COUNT" => conditions(client.last.diagnostics.errors()),
+        "PSEUDO_THREAD_ID" => Some(client.info.id.to_string()),
+        "IN_TRANSACTION" => Some(u8::from(client.info.in_transaction()).to_string()),
+        _ => None,
+    }
+}
+
+fn function(client: &ClientState, word: &[u8], is_call: bool) -> Option<String> {
     let name = String::from_utf8_lossy(word).to_ascii_uppercase();
     let last = &client.last;
-    if kind == TokenKind::SysVar {
-        let variable = name.rsplit(['.', '@']).next().unwrap_or_default();
-        return match variable {
-            own if own.starts_with("SESSION_TRACK_") => tracking(client, &name, own),
-            own if own.starts_with("SHARDWRIGHT_") => own_variable(client, own),
-            "WARNING_COUNT" => Some(count(last.diagnostics.count())),
-            "ERROR_COUNT" => Some(count(last.diagnostics.errors())),
-            "PSEUDO_THREAD_ID" => Some(client.info.id.to_string()),
-            "IN_TRANSACTION" => Some(u8::from(client.info.in_transaction()).to_string()),
-            _ => None,
-        };
-    }
-    if kind != TokenKind::Word {
-        return None;
-    }
     let host = client.info.host.rsplit_once(':').map_or("%", |(h, _)| h);
     let user = &client.user.name;
     let quote = |s: String| quote_string(&s, client.settings.mode.no_backslash_escapes);

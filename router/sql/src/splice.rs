@@ -1,9 +1,14 @@
 //! Changes to a statement's text at byte positions.
 
+use crate::ident::quote_name;
 use crate::lexer::Token;
-use crate::outline::TokenRange;
+use crate::outline::{Outline, TokenRange};
 use std::borrow::Cow;
 use std::ops::Range;
+
+/// Longest name that a server gives a column of an answer, and one of a derived table.
+const ALIAS_BYTES_MAX: usize = 255;
+const COLUMN_NAME_BYTES_MAX: usize = 64;
 
 /// Replacements, gathered in any order and applied in one pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,6 +23,31 @@ impl Splices {
     /// True if nothing changes.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Columns that a server names by their text keep that name, although the changes so far are in it.
+    pub fn keep_column_names(&mut self, text: &[u8], tokens: &[Token]) {
+        let mut changed: Vec<usize> = self.0.iter().map(|(range, _)| range.start).collect();
+        changed.sort_unstable();
+        let outline = Outline::new(text, tokens).filter(|_| !changed.is_empty());
+        for (item, is_outermost) in outline.iter().flat_map(Outline::unnamed_items) {
+            let place = item.bytes(tokens);
+            let first = changed.get(changed.partition_point(|at| *at < place.start));
+            let max = if is_outermost {
+                ALIAS_BYTES_MAX
+            } else {
+                COLUMN_NAME_BYTES_MAX
+            };
+            if first.is_none_or(|at| *at >= place.end) || place.len() > max {
+                continue;
+            }
+            let name = excerpt(text, tokens, item);
+            // A name has no NUL, and no character of four bytes.
+            let is_name = |n: &&str| n.chars().all(|c| c != '\0' && c.len_utf8() < 4);
+            if let Some(name) = std::str::from_utf8(&name).ok().filter(is_name) {
+                self.replace(place.end..place.end, format!(" AS {} ", quote_name(name)));
+            }
+        }
     }
 
     /// The changed text. Ranges must not overlap; one that does is left out by debug assertion.

@@ -193,6 +193,7 @@ fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
     }
     c.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
     if c.eat_one(&["TABLES", "TABLE"]).is_some() {
+        while c.object_name().is_some() && c.eat_op(Op::Comma) {}
         return c.at_end();
     }
     let kinds = ["PRIVILEGES", "STATUS", "HOSTS", "USER_RESOURCES"];

@@ -26,6 +26,8 @@ pub struct Link {
     pub to: (TableInstanceId, String),
     /// What both columns hold.
     pub kind: LinkKind,
+    /// It holds only if `from` has one row at most: more are an error, which takes a row of `to` to show.
+    pub is_scalar: bool,
 }
 
 /// Types whose values a column compares with as literals just as it does with another column of them.
@@ -37,6 +39,8 @@ pub enum LinkKind {
     Decimal,
     /// CHAR and VARCHAR of one collation.
     Text,
+    /// The same of a character set that UTF-8 may change: only ASCII without `?` is surely what is stored.
+    Ascii,
     /// BINARY and VARBINARY.
     Bytes,
     /// DATE, or DATETIME of one precision.
@@ -50,6 +54,7 @@ impl LinkKind {
         Some(match column.base_type() {
             "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => Self::Integer,
             "decimal" => Self::Decimal,
+            "char" | "varchar" if column.may_change_in_utf8() => Self::Ascii,
             "char" | "varchar" => Self::Text,
             "binary" | "varbinary" => Self::Bytes,
             "date" | "datetime" => Self::Moment,
@@ -61,7 +66,7 @@ impl LinkKind {
     fn of_both(a: &Column, b: &Column) -> Option<Self> {
         let kind = Self::of(a).filter(|kind| Self::of(b) == Some(*kind))?;
         let is_alike = match kind {
-            Self::Text => a.collation == b.collation,
+            Self::Text | Self::Ascii => a.collation == b.collation,
             Self::Moment | Self::Decimal => a.data_type == b.data_type,
             Self::Integer | Self::Bytes | Self::Uuid => true,
         };
@@ -75,19 +80,19 @@ impl<'a> Analysis<'a> {
         if !self.is_read_exactly() {
             return Vec::new();
         }
-        let mut pairs = Vec::new();
+        let (mut pairs, mut links) = (Vec::new(), Vec::new());
         for i in 0..self.instances.len() {
             let restricting = self.restricting(i);
             for piece in restricting.pieces {
                 let all = self.said_by(piece).into_iter();
                 pairs.extend(all.filter(|(_, to)| to.0 == i));
                 pairs.extend(self.looked_up_by(piece, i));
+                links.extend(self.scalar(piece, i));
             }
             for join in restricting.joins {
                 pairs.extend(self.using(join).filter(|(_, to)| to.0 == i));
             }
         }
-        let mut links = Vec::new();
         for link in pairs.into_iter().filter_map(|pair| self.link(pair)) {
             if !links.contains(&link) {
                 links.push(link);
@@ -104,6 +109,7 @@ impl<'a> Analysis<'a> {
             from: (from.0, source.name.clone()),
             to: (to.0, target.name.clone()),
             kind,
+            is_scalar: false,
         })
     }
 
@@ -113,8 +119,9 @@ impl<'a> Analysis<'a> {
         let table = self.instances[i].table().filter(|t| !t.is_view())?;
         let column = table.definition.column(name)?;
         let follows = column.generated.is_some() || column.on_update.is_some();
+        let is_it = |assigned: &str| assigned.is_name(name) || assigned.is_name("_rowid");
         let mut assigned = self.blocks.iter().flat_map(|b| &b.assignments);
-        let changes = assigned.any(|a| follows || a.column.iter().any(|n| n.value.is_name(name)));
+        let changes = assigned.any(|a| follows || a.column.iter().any(|n| is_it(&n.value)));
         (!changes).then_some(column)
     }
 
@@ -126,15 +133,38 @@ impl<'a> Analysis<'a> {
         let [query] = piece.queries[..] else {
             return Vec::new();
         };
-        let is_query = |e: &Expr| matches!(e, Expr::Subquery(_));
-        let is_compared = match piece.expr {
-            Expr::Exists { negated: false, .. } => return self.correlations(query),
-            Expr::InSubquery { expr, negated, .. } => !negated && is_name(expr),
-            e => operands(e)
-                .is_some_and(|(a, b)| is_name(a) && is_query(b) || is_query(a) && is_name(b)),
+        match piece.expr {
+            Expr::Exists { negated: false, .. } => self.correlations(query),
+            Expr::InSubquery {
+                expr,
+                negated: false,
+                ..
+            } if is_name(expr) => {
+                let outer = piece.columns.first().and_then(|c| self.end(c));
+                self.only_item(query).zip(outer).into_iter().collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Of `i.column = (SELECT column FROM table ...)`.
+    fn scalar(&self, piece: &Piece<'a>, i: TableInstanceId) -> Option<Link> {
+        let ((Expr::Subquery(_), column) | (column, Expr::Subquery(_))) = operands(piece.expr)?
+        else {
+            return None;
         };
-        let pair = || Some((self.only_item(query)?, self.end(piece.columns.first()?)?));
-        pair().filter(|_| is_compared).into_iter().collect()
+        let outer = self.end(piece.columns.first().filter(|_| is_name(column))?)?;
+        let query = *piece.queries.first()?;
+        let (block, inner) = (self.block_of(query)?, self.only_item(query)?);
+        let is_of_one_table =
+            block.instances.len() == 1 && self.instances[inner.0].table().is_some();
+        let link = self
+            .link((inner, outer))
+            .filter(|_| outer.0 == i && is_of_one_table && !block.has_rollup)?;
+        Some(Link {
+            is_scalar: true,
+            ..link
+        })
     }
 
     /// Of `i.column IN (SELECT ...)`: rows of the subquery with other values than those of `i` decide nothing.

@@ -167,6 +167,9 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::One(_) | Operator::Any => {}
         }
     }
+    if matches!(&f.target, Target::Schema(need) if !need.sized(cx.catalog, &cx.args).is_empty()) {
+        put(out, "sizes", "those of sharded tables are added up");
+    }
     if f.traits.of_session() && operator.is_ok() {
         put(
             out,

@@ -1,5 +1,6 @@
 //! Statements that only one server can answer as a whole: which tables are copied there, and what of them.
 
+pub mod as_bytes;
 pub mod fetch;
 pub mod key_set;
 mod locking;
@@ -15,8 +16,9 @@ use crate::analyze::unknown_call::unknown_call;
 use crate::names::named;
 use crate::plan::forward::{RouteContext, Shards};
 use crate::plan::{Keyed, PlanContext, Read};
-use crate::traits::Traits;
+use crate::traits::{Traits, is_word};
 use crate::views::{self, Needed};
+use as_bytes::AsBytes;
 use catalog::{Placement, ShardId, Sharding, Table, TableName};
 use errors::ReadError;
 use fetch::{Fetch, Uses};
@@ -50,6 +52,7 @@ pub struct GatherTable {
     pub name: TableName,
     /// Columns that the statement can mean; `None` for all.
     columns: Option<UsedNames>,
+    as_bytes: AsBytes,
     rows: Rows,
     /// Which rows the statement may need; `None` for all.
     uses: Option<Uses>,
@@ -331,11 +334,23 @@ impl Read<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         let columns = self.used_names();
-        let links = analysis.map(Analysis::links).unwrap_or_default();
+        // UPDATE IGNORE leaves a row as it is if another is in its way, which must be there for that.
+        let has = |word| {
+            self.tokens
+                .iter()
+                .take(3)
+                .any(|t| is_word(self.text, *t, word))
+        };
+        let ignores = has(b"UPDATE") && has(b"IGNORE");
+        let links = analysis
+            .filter(|_| !ignores)
+            .map(Analysis::links)
+            .unwrap_or_default();
+        let beyond_limit = traits.calc_found_rows || ignores;
         let mut tables: Vec<GatherTable> = Vec::new();
         for t in &names.tables {
             if !views::is_of_several(self.ctx.catalog, t) {
-                let uses = analysis.and_then(|a| Uses::of(a, &links, t, traits.calc_found_rows));
+                let uses = analysis.and_then(|a| Uses::of(a, &links, t, beyond_limit));
                 put(&mut tables, self.copy(t, &keyed, uses, columns.clone()));
             }
         }
@@ -379,6 +394,7 @@ impl Read<'_> {
             columns,
             is_view: t.is_view(),
             needs_no_key: false,
+            as_bytes: AsBytes::of(t),
             uses,
             lock: None,
             rows: match &t.placement {

@@ -28,11 +28,14 @@ pub(super) async fn keys(
     table: &TableName,
     link: &Link,
 ) -> Result<Option<KeySet>, Stop> {
-    let max = worker.shared.pool.gather_keys_max;
+    let (which, max) = match link.is_scalar {
+        true => ("ALL", 1),
+        false => ("DISTINCT", worker.shared.pool.gather_keys_max),
+    };
     let (column, table) = (quote_name(&link.from.1), quoted(table));
     let select = format!(
-        "SELECT DISTINCT {column} FROM {table} LIMIT {}",
-        max.saturating_add(2)
+        "SELECT {which} {column} FROM {table} LIMIT {}",
+        max.saturating_add(1)
     );
     // PAD_CHAR_TO_FULL_LENGTH decides what the value of a CHAR is.
     let mut settings = (*copying(worker)).clone();
@@ -50,12 +53,13 @@ pub(super) async fn keys(
         let value = value.map_err(|e| conn.broken(e))?;
         bytes += rows.row().len();
         if bytes <= KEY_SET_BYTES_MAX {
-            values.extend(value.map(<[u8]>::to_vec));
+            values.push(value.map(<[u8]>::to_vec));
         }
     }
     conn.plan_session(&copying(worker), None);
     check_end(&rows)?;
     let are_all = values.len() <= max && bytes <= KEY_SET_BYTES_MAX;
+    let values = values.into_iter().flatten().collect();
     Ok(KeySet::new(link.kind, values).filter(|_| are_all))
 }
 

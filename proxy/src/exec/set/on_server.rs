@@ -8,6 +8,7 @@ use crate::session::waiting::Ending;
 use crate::session::{Session, Stop};
 use catalog::ShardId;
 use errors::SettingError;
+use router::plan::Target;
 use router::{Operator, Plan, Planned, RouteContext, SessionFacts};
 use shard::{ServerConn, ShardError};
 use wire::framer::Expect;
@@ -131,12 +132,17 @@ pub(super) fn shard_for(s: &Session, asked: &ServerText) -> Result<Option<ShardI
     let lexed = lex(s, &select)?;
     let planned = Planned::of(s.client.plan_context(&s.worker, &catalog), &select, &lexed);
     s.client.authorize(&catalog, &planned.privileges)?;
+    let args = s
+        .client
+        .args(&s.worker.text_keys, &select, &lexed.tokens, &[]);
     let operator = match &planned.plan {
+        Plan::Forward(f) if matches!(&f.target, Target::Schema(need) if !need.sized(&catalog, &args).is_empty()) =>
+        {
+            return Ok(None);
+        }
         Plan::Forward(f) => f.route(&RouteContext {
             catalog: &catalog,
-            args: s
-                .client
-                .args(&s.worker.text_keys, &select, &lexed.tokens, &[]),
+            args,
             session: SessionFacts::default(),
         })?,
         Plan::Refuse(r) => return Err(r.clone().into()),

@@ -27,7 +27,9 @@ pub(super) fn checked(variable: &str, literal: &str) -> Result<String, SettingEr
         ("schema" | "state_change", "1" | "on") => Ok("1".to_string()),
         ("schema" | "state_change", "0" | "off") => Ok("0".to_string()),
         ("schema" | "state_change", _) => Err("ON or OFF"),
-        ("system_variables", list) if list.bytes().all(is_listed) => Ok(format!("'{list}'")),
+        ("system_variables", list) if list != "null" && list.bytes().all(is_listed) => {
+            Ok(format!("'{list}'"))
+        }
         ("system_variables", _) => Err("names of variables with commas between them, or *"),
         ("transaction_info" | "gtids", "0" | "off") => Ok("'OFF'".to_string()),
         ("transaction_info" | "gtids", _) => Err("OFF alone here: each shard would report its own"),

@@ -13,6 +13,7 @@ use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
 use errors::InsertError;
 use router::args::ParamRef;
+use router::plan::gather::as_bytes::AsBytes;
 use router::plan::staged::Added;
 use schema::target::ROW;
 use shard::StreamEnd;
@@ -92,10 +93,9 @@ async fn rows(
     writer: &mut Writer<'_>,
 ) -> Result<(), Stop> {
     let (columns, row) = (&one.target.columns, quote_name(ROW));
-    let list: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
     let select = format!(
         "SELECT {} FROM {} WHERE {row} > {} ORDER BY {row}",
-        list.join(", "),
+        AsBytes::of(&one.table).select_list("", columns),
         quoted(&one.table.name),
         one.copied
     );

@@ -12,6 +12,7 @@ use crate::session::{Session, Stop};
 use catalog::SameName;
 use catalog::{Catalog, Table, TableName};
 use errors::WriteError;
+use router::plan::gather::as_bytes::AsBytes;
 use schema::target::{ROW, TargetShadow};
 use shard::Batch;
 use shard::StreamEnd;
@@ -227,7 +228,7 @@ impl Changes<'_, '_> {
 
     /// Goes through the rows: those that go or change, or (`again`) those that come again.
     async fn pass(&mut self, scratch: &mut Scratch, again: bool) -> Result<(), Stop> {
-        let select = differences(&self.judge.table.name, self.judge.target);
+        let select = differences(self.judge.table, self.judge.target);
         let conn = scratch.conn()?;
         let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
         let width = self.judge.target.columns.len();
@@ -274,19 +275,13 @@ impl Changes<'_, '_> {
 }
 
 /// Each row as it was, the number that it still has, and the row as it is.
-fn differences(name: &TableName, target: &TargetShadow) -> String {
-    let row = quote_name(ROW);
-    let of = |table: &str| {
-        let columns = target.columns.iter();
-        let columns: Vec<String> = columns
-            .map(|c| format!("{table}.{}", quote_name(c)))
-            .collect();
-        columns.join(", ")
-    };
+fn differences(table: &Table, target: &TargetShadow) -> String {
+    let (name, row, as_bytes) = (&table.name, quote_name(ROW), AsBytes::of(table));
+    let of = |alias: &str| as_bytes.select_list(alias, &target.columns);
     format!(
         "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY b.{row}",
-        of("b"),
-        of("a"),
+        of("b."),
+        of("a."),
         quoted(&before(name)),
         quoted(name)
     )

@@ -12,7 +12,7 @@ const BEFORE_VALUES: [&str; 9] = [
 
 impl Outline<'_> {
     /// The items of all SELECTs that certainly have no alias, each with true if it stands in no parentheses.
-    pub fn unnamed_items(&self) -> Vec<(TokenRange, bool)> {
+    pub(crate) fn unnamed_items(&self) -> Vec<(TokenRange, bool)> {
         let (whole, mut out) = (self.whole(), Vec::new());
         let mut around: Vec<TokenRange> = Vec::new();
         for at in whole.start..whole.end {
@@ -34,6 +34,11 @@ impl Outline<'_> {
     fn is_unnamed(&self, item: TokenRange) -> bool {
         if item.end <= item.start + 1 {
             return !item.is_empty();
+        }
+        let mut between = (item.start + 1..item.end).step_by(2);
+        if between.all(|at| self.is_op(at, Op::Dot)) {
+            // A column has its own name, and a star none.
+            return false;
         }
         let (before, last) = (item.end - 2, item.end - 1);
         let kind = |at| self.token(at).map(|t| t.kind);

@@ -69,7 +69,10 @@ impl<'s> Kinds<'s> {
             },
             Expr::IsNull(e) | Expr::IsNotNull(e) => {
                 let column = self.column(e)?;
-                (!column.auto_increment && kind(column).is_some()).then_some(())
+                // In some places of a condition it finds the last id, or the date 0000-00-00.
+                let finds_more =
+                    column.auto_increment || kind(column)? == Moment && !column.nullable;
+                (!finds_more).then_some(())
             }
             Expr::IsTrue(e) | Expr::IsNotTrue(e) | Expr::IsFalse(e) | Expr::IsNotFalse(e) => {
                 self.flag(e)

@@ -40,12 +40,12 @@ pub struct Fetch {
 }
 
 impl Uses {
-    /// `counts_all` if the statement counts the rows that LIMIT leaves out. `None` if all rows are needed.
+    /// `beyond_limit` if rows that LIMIT leaves out matter too. `None` if all rows are needed.
     pub(super) fn of(
         a: &Analysis<'_>,
         links: &[Link],
         table: &Table,
-        counts_all: bool,
+        beyond_limit: bool,
     ) -> Option<Self> {
         let is_use = |i: &usize| a.instances[*i].table().is_some_and(|t| t.id == table.id);
         let instances: Vec<_> = (0..a.instances.len()).filter(is_use).collect();
@@ -66,7 +66,7 @@ impl Uses {
                 restrictions: a.restrictions(instance),
                 links: links.iter().filter(leads_here).cloned().collect(),
                 // Rows of another use could tie with the first ones, and lack their partners.
-                first: a.first_rows(instance).filter(|_| is_alone && !counts_all),
+                first: a.first_rows(instance).filter(|_| is_alone && !beyond_limit),
             }
         });
         Some(Self(uses.collect()))

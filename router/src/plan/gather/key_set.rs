@@ -29,6 +29,7 @@ impl KeySet {
             LinkKind::Uuid => made_of(v, b"-", u8::is_ascii_hexdigit),
             LinkKind::Moment => made_of(v, b"-:. ", u8::is_ascii_digit) && is_moment(v),
             LinkKind::Text => std::str::from_utf8(v).is_ok(),
+            LinkKind::Ascii => v.is_ascii() && !v.contains(&b'?'),
             LinkKind::Bytes => true,
         };
         values.iter().all(fits).then_some(Self { kind, values })
@@ -51,7 +52,7 @@ impl KeySet {
         match self.kind {
             LinkKind::Integer | LinkKind::Decimal => String::from_utf8_lossy(value).into_owned(),
             LinkKind::Moment | LinkKind::Uuid => format!("'{}'", String::from_utf8_lossy(value)),
-            LinkKind::Text => format!("_utf8mb4 x'{}'", hex.collect::<String>()),
+            LinkKind::Text | LinkKind::Ascii => format!("_utf8mb4 x'{}'", hex.collect::<String>()),
             LinkKind::Bytes => format!("x'{}'", hex.collect::<String>()),
         }
     }

@@ -8,7 +8,7 @@ use crate::analyze::instance::TableInstanceId;
 use crate::analyze::link::Link;
 use crate::plan::filter::FilterText;
 use crate::plan::forward::Shards;
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_qualified;
 use std::collections::BTreeMap;
 
 /// Bytes of the key sets in all fetches of one table, well below max_allowed_packet's default of 16 MiB.
@@ -50,10 +50,10 @@ impl<'r> TableRead<'r> {
 
     /// The SELECT of some columns, sorted by those at the places in `order`, without a locking clause.
     pub fn select(&self, columns: &[String], order: &[usize]) -> Vec<u8> {
-        let columns: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
+        let columns = self.copied.table.as_bytes.select_list("", columns);
         let name = &self.copied.table.name;
         let table = quote_qualified(&name.database, &name.table);
-        let mut out = format!("SELECT {} FROM {table} ", columns.join(", ")).into_bytes();
+        let mut out = format!("SELECT {columns} FROM {table} ").into_bytes();
         if let Some(filter) = &self.filter {
             out.extend_from_slice(b"WHERE ");
             out.extend_from_slice(&filter.text);
@@ -146,7 +146,9 @@ impl<'r> Schedule<'r> {
     /// The answer to [`FetchStep::Keys`]; `None` if they are too many.
     pub fn note_keys(&mut self, asked: &Link, keys: Option<&KeySet>) {
         for p in &mut self.pending {
-            for link in p.open.extract_if(.., |link| link.from == asked.from) {
+            for link in p.open.extract_if(.., |link| {
+                link.from == asked.from && link.is_scalar == asked.is_scalar
+            }) {
                 let Some(keys) = keys else { continue };
                 p.estimate = None;
                 let (read, column) = (&mut p.read, &link.to.1);
