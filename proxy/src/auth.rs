@@ -3,4 +3,3 @@
 mod account;
 pub(crate) mod handshake;
 pub(crate) mod rights;
-pub mod users;

@@ -2,7 +2,7 @@
 
 mod bulk_execute;
 mod change_user;
-pub(crate) mod execute;
+mod execute;
 mod fetch;
 mod field_list;
 mod init_db;
@@ -11,12 +11,11 @@ mod prepare;
 mod query;
 mod reset_connection;
 mod send_long_data;
+mod serve;
 mod set_option;
 mod statistics;
 mod stmt_close;
 mod stmt_reset;
-
-pub(crate) use kill::kill;
 
 use crate::session::{Done, Outcome, Session, Stop};
 use errors::{AdminError, ProtocolError};
@@ -25,7 +24,7 @@ use wire::reply::OkPacket;
 
 impl Session {
     /// Serves one command; the answer is queued, not flushed.
-    pub(crate) async fn command(&mut self, byte: u8, body: &[u8]) -> Result<(), Stop> {
+    async fn command(&mut self, byte: u8, body: &[u8]) -> Result<(), Stop> {
         let done = match ClientCommand::from_byte(byte) {
             Some(ClientCommand::Query) => return query::run(self, body).await,
             Some(ClientCommand::StmtExecute) => execute::run(self, body).await,

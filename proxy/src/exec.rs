@@ -6,13 +6,16 @@
 mod account_tables;
 pub(crate) mod all_or_nothing;
 mod beside_temporary;
+pub(crate) mod bound;
 pub(crate) mod call;
 mod commit;
+pub(crate) mod cursor;
 mod dynamic;
 mod explain;
 pub(crate) mod gather;
 mod get_diagnostics;
 mod insert;
+pub(crate) mod kill;
 mod local;
 mod lock_tables;
 pub(crate) mod merge;
@@ -46,7 +49,8 @@ pub(crate) mod write;
 
 pub(crate) use beside_temporary::home_of_temporary;
 
-use crate::command::execute::{Bound, close_old_cursor};
+use crate::exec::bound::Bound;
+use crate::exec::cursor::close_cursor;
 use crate::plans::CachedPlan;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
@@ -331,7 +335,7 @@ pub(crate) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
         && matches!(refusal.cause(), Cause::Read(ReadError::Cursor))
     {
         // A cursor is a wish: a server may answer with all rows instead, and says so.
-        close_old_cursor(s, bound);
+        close_cursor(s, bound.statement);
         let bound = bound.without_cursor();
         let all = Run {
             bound: Some(&bound),

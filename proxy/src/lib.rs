@@ -1,8 +1,8 @@
 //! The proxy: clients on one side, shards on the other.
 //!
 //! Layer 3. One worker a core, each with its own runtime, listener, pools and plans; a session lives
-//! and dies on its worker. `listener` accepts, `auth` lets in, `session` holds the state and reads commands,
-//! `command` has one COM_ per file, `exec` tells the life of a statement from top to bottom and has one
+//! and dies on its worker. `listener` accepts, `auth` lets in, `session` holds the state, `command` reads
+//! commands and has one COM_ per file, `exec` follows a statement from top to bottom and has one
 //! primitive per file, `show` and `ddl` are what the proxy answers and changes by itself.
 
 mod auth;
@@ -24,9 +24,9 @@ mod session;
 mod show;
 mod statistics;
 mod traffic;
+pub mod users;
 mod worker;
 
-pub use auth::users;
 pub use gauges::ProxyGauges;
 pub use metrics::Metrics;
 pub use server::{LogLevels, Parts, Proxy, Shared, StartError, StartsReshards};

@@ -2,7 +2,6 @@
 
 mod answers;
 
-use crate::auth::users::Users;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
 use crate::gauges::PublishedPools;
@@ -12,6 +11,7 @@ use crate::metrics::Metrics;
 use crate::registry::Registry;
 use crate::statistics::{Observing, Statistics};
 use crate::traffic::TrafficStates;
+use crate::users::Users;
 use crate::worker::questions::{self, Question};
 use answers::Answers;
 use catalog::TableName;

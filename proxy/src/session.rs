@@ -1,4 +1,4 @@
-//! A session: its parts, and the loop that reads commands.
+//! A session and its parts.
 //!
 //! Commands (`command/`) and operators (`exec/`) are functions over the parts that they need; each statement
 //! ends in [`Session::end_statement`].
@@ -19,25 +19,23 @@ pub(crate) mod transaction;
 pub(crate) mod turns;
 pub(crate) mod waiting;
 
-use crate::auth::handshake::LoggedIn;
-use crate::metrics::count;
-use crate::registry::{Kill, SessionInfo};
+use crate::registry::SessionInfo;
+use crate::users::LoginUser;
 use crate::worker::Worker;
 use branches::Branches;
 use catalog::ShardId;
 use catalog::user::VIRTUAL_DATABASE;
-use client_io::{ClientIo, ReadEnd};
+use client_io::ClientIo;
 use client_state::{ClientState, TransactionChoice};
-use errors::{ClientError, NameError, ProtocolError, SessionError};
+use errors::NameError;
 use outcome::Last;
 use settings::SessionSettings;
 use shard::account::AccountId;
 use shard::{ConnClass, ReplySlot};
 use statements::Statements;
-use std::future::poll_fn;
+use stats::trace::TraceContext;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Poll;
 use wire::caps::*;
 use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
@@ -45,8 +43,18 @@ use wire::session_state::StateEntry;
 pub(crate) use outcome::Outcome;
 pub(crate) use stop::{Done, Stop, err_packet};
 
-/// Buffers of a session that are larger than this are given back while it is idle.
-const IDLE_BUFFER_BYTES: usize = 4096;
+/// Who logged in, and with what.
+#[derive(Debug)]
+pub(crate) struct LoggedIn {
+    /// The user.
+    pub user: Arc<LoginUser>,
+    /// Database asked for.
+    pub database: Option<String>,
+    /// Collation number of the client.
+    pub collation: u16,
+    /// What all its statements are a part of, if a connection attribute says so.
+    pub trace: Option<TraceContext>,
+}
 
 /// A client's session.
 pub(crate) struct Session {
@@ -60,7 +68,6 @@ pub(crate) struct Session {
     pub branches: Branches,
     /// Where answers of pipelined connections arrive.
     pub slot: Rc<ReplySlot>,
-    command: Vec<u8>,
     /// Others were last shown a transaction or pins.
     shown_busy: bool,
 }
@@ -112,7 +119,6 @@ impl Session {
             client,
             branches: Branches::default(),
             slot: Rc::default(),
-            command: Vec::new(),
             shown_busy: false,
         }
     }
@@ -195,113 +201,5 @@ impl Session {
             self.client.info.set_state(open, &pins.join(", "), keeps);
             self.shown_busy = busy;
         }
-    }
-
-    /// Reads and answers commands until the client goes.
-    pub(crate) async fn run(mut self) {
-        loop {
-            let command = match self.read_command().await {
-                Ok(command) => command,
-                Err(()) => return,
-            };
-            let done = self.serve(&command).await;
-            self.command = command;
-            if done.is_err() || self.client.release {
-                return;
-            }
-        }
-    }
-
-    /// Serves one command; an error ends the session.
-    async fn serve(&mut self, command: &[u8]) -> Result<(), ()> {
-        let Some((&byte, body)) = command.split_first() else {
-            return self.last_words(ProtocolError::Malformed.into()).await;
-        };
-        count(&self.worker.shared.metrics.commands);
-        if self.client.rights_of != Some(self.worker.epoch()) {
-            self.client.follow_rights(&self.worker).await;
-            let catalog = self.worker.catalog();
-            if let Err(Stop::Error(dropped)) = self.client.of_cluster(&catalog) {
-                // Nobody but the client could end its transaction.
-                return self.last_words(dropped).await;
-            }
-            if self.branches.has_lost_locks(&catalog) {
-                return self.last_words(SessionError::LocksLost.into()).await;
-            }
-        }
-        self.command(byte, body).await.map_err(|_| ())?;
-        self.client.info.forget_kill_query();
-        self.client.info.end(self.worker.shared.registry.now_ms());
-        if self.io.queued() > 0 {
-            self.io.flush().await.map_err(|_| ())?;
-        }
-        Ok(())
-    }
-
-    async fn read_command(&mut self) -> Result<Vec<u8>, ()> {
-        let mut command = std::mem::take(&mut self.command);
-        if command.capacity() > IDLE_BUFFER_BYTES {
-            command = Vec::new();
-        }
-        self.io.shrink();
-        if self.slot.bytes.borrow().capacity() > IDLE_BUFFER_BYTES {
-            self.slot = Rc::default();
-        }
-        let max = self.worker.shared.config.max_allowed_packet_bytes;
-        let (io, info) = (&mut self.io, &self.client.info);
-        let own_limit = self.client.settings.wait_timeout;
-        info.set_idle_limit(own_limit);
-        // Idle sessions are found by the worker's housekeeping, so that no timer is armed here.
-        let first = poll_fn(|cx| {
-            if !matches!(info.kill_state(), Kill::No | Kill::Query) {
-                return Poll::Ready(Err(ReadEnd::Gone));
-            }
-            info.register(cx.waker());
-            io.poll_payload(cx, 0, max, &mut command)
-        });
-        let first = match own_limit {
-            None => first.await,
-            // To the second, as it is asked for.
-            Some(limit) => tokio::time::timeout(limit, first)
-                .await
-                .unwrap_or_else(|_| {
-                    info.kill(Kill::Idle);
-                    Err(ReadEnd::Gone)
-                }),
-        };
-        match first {
-            Ok(()) => Ok(command),
-            Err(ReadEnd::Gone) => self.say_goodbye().await,
-            Err(ReadEnd::Bad(e)) => {
-                self.io.seq = 1;
-                self.last_words(e.into()).await
-            }
-            Err(ReadEnd::BadFrame(e)) => self.last_words(e.into()).await,
-        }
-    }
-
-    async fn say_goodbye<T>(&mut self) -> Result<T, ()> {
-        let kill = self.client.info.kill_state();
-        if kill == Kill::Idle {
-            self.io.seq = 0;
-            return self.last_words(SessionError::IdleTimeout.into()).await;
-        }
-        if kill == Kill::Connection {
-            let registry = &self.worker.shared.registry;
-            let closing = registry.closing.load(std::sync::atomic::Ordering::Acquire);
-            let error = match closing || registry.is_draining() {
-                true => SessionError::Shutdown,
-                false => SessionError::Killed,
-            };
-            self.io.seq = 0;
-            return self.last_words(error.into()).await;
-        }
-        Err(())
-    }
-
-    async fn last_words<T>(&mut self, error: ClientError) -> Result<T, ()> {
-        self.io.put_err(&err_packet(&error));
-        let _ = self.io.flush().await;
-        Err(())
     }
 }

@@ -10,7 +10,7 @@ use crate::prepare::{beyond_copies, definition};
 use crate::table::{MovingTable, Route};
 use crate::triggers;
 use catalog::reshard::{Moved, NewReshard, Reshard, ReshardPhase};
-use catalog::{Catalog, JobId, Placement, Table};
+use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
 use schema::foreign_key::{crossing, stays_on_one_shard};
 use schema::server_changes;
@@ -52,8 +52,8 @@ pub struct Estimate {
     pub rows: u64,
     /// About how many bytes they take.
     pub bytes: u64,
-    /// How many of these each of the shards gets, if the rows are spread evenly.
-    pub each_bytes: u64,
+    /// How many of these each shard gets that gets rows, if they are spread evenly.
+    pub shares: Vec<(String, u64)>,
 }
 
 /// What was found.
@@ -247,16 +247,27 @@ async fn estimate(
         let beyond = beyond_copies(&create, Flavor::from_version(&conn.version));
         obstacles.extend(beyond.map(|why| format!("{name} {why}")));
     }
+    // A shard that is drained gets an empty copy, for which a full disk has room.
+    let gets_rows = |shard: &&ShardId| match &table.to {
+        Placement::Sharded(to) => to.shards().contains(shard),
+        Placement::Single(to) | Placement::View(to) => to == *shard,
+        Placement::Reference => true,
+    };
+    let receivers: Vec<_> = table.targets.iter().filter(gets_rows).collect();
+    let each_bytes = match table.to {
+        Placement::Reference => bytes,
+        _ => bytes / receivers.len().max(1) as u64,
+    };
     let shards = table.targets.iter().map(|s| servers.name(*s));
     Ok(Estimate {
         table: name.to_string(),
         shards: shards.collect(),
         rows,
         bytes,
-        each_bytes: match table.to {
-            Placement::Reference => bytes,
-            _ => bytes / table.targets.len().max(1) as u64,
-        },
+        shares: receivers
+            .iter()
+            .map(|s| (servers.name(**s), each_bytes))
+            .collect(),
     })
 }
 

@@ -86,7 +86,7 @@ pub fn shadow(
         let mut parts = parts.clone();
         order
             .iter()
-            .for_each(|n| parts[*n] = parts[*n].replace(" AUTO_INCREMENT", ""));
+            .for_each(|n| parts[*n] = parts[*n].replace(" AUTO_INCREMENT", " DEFAULT 0"));
         let create = create(&parts, "MyISAM");
         Keyless { create, order }
     });

@@ -17,8 +17,8 @@ const MEASURED_ROWS_MIN: u64 = 100_000;
 pub(super) fn room(found: &[Examined]) -> (Vec<String>, Vec<String>) {
     let mut needed: BTreeMap<&String, u64> = BTreeMap::new();
     for estimate in found.iter().flat_map(|f| &f.estimates) {
-        for shard in &estimate.shards {
-            *needed.entry(shard).or_default() += TIMES_ON_DISK * estimate.each_bytes;
+        for (shard, bytes) in &estimate.shares {
+            *needed.entry(shard).or_default() += TIMES_ON_DISK * bytes;
         }
     }
     let (mut notes, mut obstacles) = (Vec::new(), Vec::new());

@@ -1,12 +1,13 @@
 //! A client logs in: greeting, TLS, password, and later COM_CHANGE_USER.
 
 use crate::auth::rights::{may_use, no_entry};
-use crate::auth::users::{LoginUser, Verdict};
 use crate::metrics::count;
 use crate::registry::Entered;
 use crate::server::Shared;
+use crate::session::LoggedIn;
 use crate::session::client_io::{ClientIo, ReadEnd};
 use crate::session::settings::check_collation;
+use crate::users::{LoginUser, Verdict};
 use errors::{ClientError, LoginError};
 use shard::NetStream;
 use stats::trace::TraceContext;
@@ -49,19 +50,6 @@ fn offered(version: &str) -> u64 {
         true => OFFERED & !CLIENT_MYSQL | OFFERED_MARIADB,
         false => OFFERED,
     }
-}
-
-/// Who logged in, and with what.
-#[derive(Debug)]
-pub(crate) struct LoggedIn {
-    /// The user.
-    pub user: Arc<LoginUser>,
-    /// Database asked for.
-    pub database: Option<String>,
-    /// Collation number of the client.
-    pub collation: u16,
-    /// What all its statements are a part of, if a connection attribute says so.
-    pub trace: Option<TraceContext>,
 }
 
 /// Why a client is not let in; `None` if it just went away.

@@ -1,9 +1,9 @@
 //! COM_STMT_BULK_EXECUTE: many executions of a statement in one command, which all succeed, or nothing stays.
 
 use crate::command::execute::{
-    Bound, current_plan, in_its_database, malformed_execute, reading, refs_of, statement_key,
-    types_of,
+    current_plan, in_its_database, malformed_execute, reading, refs_of, types_of,
 };
+use crate::exec::bound::{Bound, statement_key};
 use crate::exec::request::{Bulk, Request};
 use crate::exec::write::add_info;
 use crate::exec::{self, Run, one, transaction};

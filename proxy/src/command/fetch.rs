@@ -1,12 +1,10 @@
-//! COM_STMT_FETCH, and cursors: one lives on one connection, which stays with the session until it is
-//! closed.
+//! COM_STMT_FETCH.
 
 use crate::command::execute::malformed_execute;
+use crate::exec::cursor::close_cursor;
 use crate::exec::one;
 use crate::exec::relay::RelayOptions;
-use crate::session::statements::ClientStatement;
 use crate::session::{Done, Outcome, Session};
-use catalog::ShardId;
 use errors::PrepareError;
 use wire::caps::SERVER_STATUS_LAST_ROW_SENT;
 use wire::command::fetch::Fetch;
@@ -42,28 +40,4 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
         bytes: end.bytes,
         ..Outcome::quiet()
     })
-}
-
-/// Closes the cursor of a statement, if one is open.
-pub(super) fn close_cursor(s: &mut Session, statement: &ClientStatement) {
-    let Some((shard, cursor)) = statement.cursor.take() else {
-        return;
-    };
-    statement.cursor_uses.take();
-    // A server statement with an open cursor cannot be executed by others: close it.
-    if let Some(conn) = s.branches.get(shard).and_then(|b| b.lease.conn().ok()) {
-        conn.queue_close(cursor);
-        conn.prepared.clear();
-    }
-    unpin(s, shard);
-}
-
-/// The connection goes back, unless another cursor is open on it.
-pub(super) fn unpin(s: &mut Session, shard: ShardId) {
-    if s.client.statements.has_cursor_on(shard) {
-        return;
-    }
-    if let Some(branch) = s.branches.get(shard) {
-        branch.pins.cursor = false;
-    }
 }

@@ -1,6 +1,7 @@
 //! COM_STMT_PREPARE: a shard says which columns and parameters the statement has.
 
-use crate::command::execute::{as_text, statement_key};
+use crate::command::execute::as_text;
+use crate::exec::bound::statement_key;
 use crate::exec::{self, Run, session_values};
 use crate::plans::CachedPlan;
 use crate::session::outcome::Conditions;

@@ -1,6 +1,6 @@
 //! COM_STMT_CLOSE, which has no answer.
 
-use crate::command::fetch::close_cursor;
+use crate::exec::cursor::close_cursor;
 use crate::session::{Outcome, Session};
 
 /// Forgets a statement.

@@ -1,7 +1,7 @@
 //! COM_STMT_RESET.
 
 use crate::command::execute::malformed_execute;
-use crate::command::fetch::close_cursor;
+use crate::exec::cursor::close_cursor;
 use crate::session::{Done, Outcome, Session};
 use wire::reply::OkPacket;
 

@@ -6,7 +6,7 @@ use super::request::Request;
 use super::returning::{self, Returning};
 use super::write::{self, Duplicates, Write, now_text};
 use super::{Run, any_shard, session_values, stand_in, text_keys};
-use crate::command::execute::statement_key;
+use crate::exec::bound::statement_key;
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::Table;
 use errors::InsertError;

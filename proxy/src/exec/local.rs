@@ -5,7 +5,7 @@ use super::{
     set_statement, stand_in, transaction, virtual_tables,
 };
 use crate::session::{Done, Outcome, Session};
-use crate::{command, ddl, show};
+use crate::{ddl, show};
 use router::Local;
 use wire::reply::OkPacket;
 
@@ -46,7 +46,7 @@ async fn other(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
             Ok(Outcome::nothing())
         }
         Local::Kill { query, id } => {
-            command::kill(s, *id, *query).await?;
+            super::kill::kill(s, *id, *query).await?;
             s.put_ok(OkPacket::default(), run.more);
             Ok(Outcome::nothing())
         }

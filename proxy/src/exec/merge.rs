@@ -14,7 +14,7 @@ pub(crate) mod weights;
 
 use super::streams::{ServerConns, Streams};
 use super::{Run, one, write};
-use crate::command::execute::statement_key;
+use crate::exec::bound::statement_key;
 use crate::exec::request::Request;
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};

@@ -4,7 +4,8 @@ use super::Run;
 use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
 use super::request::Request;
 use super::{session_values, state_changed, user_variables};
-use crate::command::execute::{close_old_cursor, note_cursor, statement_key};
+use crate::exec::bound::statement_key;
+use crate::exec::cursor::{close_cursor, note_cursor};
 use crate::metrics::count;
 use crate::session::diagnostics;
 use crate::session::outcome::{Conditions, Path};
@@ -76,7 +77,7 @@ pub(super) async fn run_request(
             Ok(outcome)
         }
         Some(bound) => {
-            close_old_cursor(s, bound);
+            close_cursor(s, bound.statement);
             let variables = traits.reads_user_variables || traits.stored_code;
             let (worker, client) = (&s.worker, &s.client);
             let acquired = s.branches.acquire_to_read(worker, client, shard, variables);

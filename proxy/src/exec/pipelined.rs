@@ -1,7 +1,7 @@
 //! A fast read on a pipelined connection.
 
 use super::Run;
-use crate::command::execute::Bound;
+use crate::exec::bound::Bound;
 use crate::metrics::count;
 use crate::plans::CachedPlan;
 use crate::registry::Kill;

@@ -1,12 +1,10 @@
 //! What is sent to a shard: a text, or a prepared statement with its parameters.
 
+use crate::session::statements::LongData;
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
 use wire::command::execute::Execution;
 use wire::reply::ErrPacket;
-
-/// Parameters that came by COM_STMT_SEND_LONG_DATA: number and bytes.
-pub(crate) type LongData = Vec<(u16, Vec<u8>)>;
 
 /// A request.
 #[derive(Debug, Clone)]

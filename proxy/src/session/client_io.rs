@@ -1,7 +1,7 @@
 //! The client's side of a session: commands in, packets out, with or without compression and TLS.
 
-use crate::auth::users::LoginUser;
 use crate::buffers::{BufferShare, FREE_BYTES};
+use crate::users::LoginUser;
 use errors::ProtocolError;
 use shard::NetStream;
 use shard::scratch::with_scratch;

@@ -1,7 +1,6 @@
 //! What a session knows of its client: who it is, its settings, its database, its prepared statements, and
 //! what its last statements left.
 
-use crate::auth::users::LoginUser;
 use crate::registry::SessionInfo;
 use crate::session::Stop;
 use crate::session::counters::Counters;
@@ -11,6 +10,7 @@ use crate::session::settings::SessionSettings;
 use crate::session::statements::Statements;
 use crate::session::turns::Turns;
 use crate::statistics::recorder::Running;
+use crate::users::LoginUser;
 use crate::worker::Worker;
 use catalog::Catalog;
 use errors::ClientError;

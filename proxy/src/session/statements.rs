@@ -3,7 +3,6 @@
 //! A client's statement is a text with a plan. Server statements are prepared by text on the
 //! connections that happen to run them, so ten thousand clients share a few of each.
 
-use crate::exec::request::LongData;
 use crate::plans::CachedPlan;
 use crate::session::Stop;
 use crate::session::current_database::CurrentDatabase;
@@ -15,6 +14,9 @@ use sql::{LexMode, Lexed};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
+
+/// Parameters that came by COM_STMT_SEND_LONG_DATA: number and bytes.
+pub(crate) type LongData = Vec<(u16, Vec<u8>)>;
 
 /// A client's prepared statement.
 pub(crate) struct ClientStatement {

@@ -1,20 +1,22 @@
 //! What is checked before rows move, and before their copies serve.
 
-use super::{finish, jobs, run, wait};
+use super::{PATIENCE, finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
+use crate::failures::Victim;
 use crate::shardctl::{fine, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
+use std::time::{Duration, Instant};
 
 const TO_S2: [&str; 3] = ["--rule", "m.t", "HASH (id) ON (s2)"];
 
-/// A table on the first of two shards, with connections to both servers.
-async fn with_table(name: &str) -> (Cluster, [Conn; 2]) {
+/// A table on the first of two shards, and a connection to the server of the second.
+async fn with_table(name: &str) -> (Cluster, Conn) {
     let cluster = Cluster::start(name, 2, &[]);
     let table = "CREATE TABLE m.t (id INT PRIMARY KEY, a VARCHAR(9), b VARCHAR(9), c TEXT) \
-                 SHARD BY HASH (id) ON (s1)";
+                 STATS_PERSISTENT = 1 STATS_AUTO_RECALC = 0 SHARD BY HASH (id) ON (s1)";
     run(
         &mut connect(cluster.port).await,
         &["CREATE DATABASE m", table],
@@ -27,29 +29,32 @@ async fn with_table(name: &str) -> (Cluster, [Conn; 2]) {
     )
     .await;
     let s2 = connect(servers_of(&cluster, 2)[1].port).await;
-    (cluster, [s1, s2])
+    (cluster, s2)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plan_has_its_time_and_a_full_target_is_refused() {
-    let (cluster, [mut s1, mut s2]) = with_table("reshard-room").await;
-    let mut pretend = async |rows: u64, pages: u64| {
+    let (cluster, _) = with_table("reshard-room").await;
+    let pretend = async |rows: u64, pages: u64| {
         let set = format!(
             "UPDATE mysql.innodb_table_stats SET n_rows = {rows}, clustered_index_size = {pages} \
              WHERE table_name = 't'"
         );
-        let fixed = "ALTER TABLE m.t STATS_AUTO_RECALC = 0, FORCE";
-        run(
-            &mut s1,
-            &[fixed, "ANALYZE TABLE m.t", &set, "FLUSH TABLES m.t"],
-        )
-        .await;
+        let mut s1 = connect(cluster.shard_port).await;
+        run(&mut s1, &["ANALYZE TABLE m.t", &set, "FLUSH ENGINE LOGS"]).await;
+        // A server reads its statistics when it opens a table for the first time.
+        Victim::of(&cluster, "s1").kill_and_start();
+        let (mut c, until) = (connect(cluster.port).await, Instant::now() + PATIENCE);
+        while let Err(e) = c.query_drop("SELECT id FROM m.t WHERE id = 1").await {
+            assert!(Instant::now() < until, "{e}");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     };
     pretend(18_000_000, 64).await;
     let plan = [&["reshard", "plan"][..], &TO_S2].concat();
     let text = fine(&cluster, &plan);
     assert!(
-        text.contains("about 10 minutes") && text.contains("not visible"),
+        text.contains("about 10 minutes") && !text.contains("s1 needs"),
         "{text}"
     );
     let start = [
@@ -59,7 +64,6 @@ async fn a_plan_has_its_time_and_a_full_target_is_refused() {
     .concat();
     let text = fine(&cluster, &[&start[..], &["--dry-run"]].concat());
     assert!(text.contains("about 5 hours"), "{text}");
-    run(&mut s2, &["INSTALL SONAME 'disks'"]).await;
     let text = fine(&cluster, &plan);
     assert!(
         text.contains("s2 needs about 2 MiB") && text.contains("MiB free"),
@@ -73,7 +77,7 @@ async fn a_plan_has_its_time_and_a_full_target_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_that_differs_never_serves() {
-    let (cluster, [_, mut s2]) = with_table("reshard-planted").await;
+    let (cluster, mut s2) = with_table("reshard-planted").await;
     for planted in [
         "DELETE FROM @ WHERE id = 7",
         "INSERT INTO @ VALUES (-7, 'x,y', 'z', '')",

@@ -4,7 +4,7 @@ use super::in_order::InOrder;
 use super::reduce;
 use super::scratch::Scratch;
 use super::source::Sources;
-use crate::command::execute::Bound;
+use crate::exec::bound::Bound;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::session::Stop;
 use crate::session::branches::Branches;

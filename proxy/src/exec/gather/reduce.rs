@@ -4,7 +4,7 @@
 use super::fill::{Selected, start};
 use super::scratch::{Scratch, copying, quoted};
 use super::source::Sources;
-use crate::command::execute::Bound;
+use crate::exec::bound::Bound;
 use crate::session::Stop;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;

@@ -1,6 +1,6 @@
 //! Rows on their way to their shards: batches of statements, one on its way to each shard at a time.
 
-use crate::command::execute::Bound;
+use crate::exec::bound::Bound;
 use crate::exec::gather::source::Sources;
 use crate::exec::streams::ServerConns;
 use crate::exec::write::{Duplicates, add_info, one_row};

@@ -161,7 +161,10 @@ impl InsertPlan {
         };
         let parts = placed.into_iter().map(part).collect();
         // Of one row the shard says the id itself; of several, it would say the last.
-        let insert_id = generated.first().copied().or(ids.given_max);
+        let insert_id = generated
+            .first()
+            .copied()
+            .or_else(|| ids.rows.last()?.given());
         Ok(InsertRoute {
             parts,
             replicated,

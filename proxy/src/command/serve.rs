@@ -1,0 +1,119 @@
+//! The loop of a session: a command is read and served, until the client goes or is ended.
+
+use crate::metrics::count;
+use crate::registry::Kill;
+use crate::session::client_io::ReadEnd;
+use crate::session::{Session, Stop, err_packet};
+use errors::{ClientError, ProtocolError, SessionError};
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+
+/// Buffers of a session that are larger than this are given back while it is idle.
+const IDLE_BUFFER_BYTES: usize = 4096;
+
+impl Session {
+    /// Reads and answers commands until the client goes.
+    pub(crate) async fn run(mut self) {
+        let mut buffer = Vec::new();
+        while let Ok(command) = self.read_command(buffer).await {
+            let done = self.serve(&command).await;
+            buffer = command;
+            if done.is_err() || self.client.release {
+                return;
+            }
+        }
+    }
+
+    /// Serves one command; an error ends the session.
+    async fn serve(&mut self, command: &[u8]) -> Result<(), ()> {
+        let Some((&byte, body)) = command.split_first() else {
+            return self.last_words(ProtocolError::Malformed.into()).await;
+        };
+        count(&self.worker.shared.metrics.commands);
+        if self.client.rights_of != Some(self.worker.epoch()) {
+            self.client.follow_rights(&self.worker).await;
+            let catalog = self.worker.catalog();
+            if let Err(Stop::Error(dropped)) = self.client.of_cluster(&catalog) {
+                // Nobody but the client could end its transaction.
+                return self.last_words(dropped).await;
+            }
+            if self.branches.has_lost_locks(&catalog) {
+                return self.last_words(SessionError::LocksLost.into()).await;
+            }
+        }
+        self.command(byte, body).await.map_err(|_| ())?;
+        self.client.info.forget_kill_query();
+        self.client.info.end(self.worker.shared.registry.now_ms());
+        if self.io.queued() > 0 {
+            self.io.flush().await.map_err(|_| ())?;
+        }
+        Ok(())
+    }
+
+    async fn read_command(&mut self, mut command: Vec<u8>) -> Result<Vec<u8>, ()> {
+        if command.capacity() > IDLE_BUFFER_BYTES {
+            command = Vec::new();
+        }
+        self.io.shrink();
+        if self.slot.bytes.borrow().capacity() > IDLE_BUFFER_BYTES {
+            self.slot = Rc::default();
+        }
+        let max = self.worker.shared.config.max_allowed_packet_bytes;
+        let (io, info) = (&mut self.io, &self.client.info);
+        let own_limit = self.client.settings.wait_timeout;
+        info.set_idle_limit(own_limit);
+        // Idle sessions are found by the worker's housekeeping, so that no timer is armed here.
+        let first = poll_fn(|cx| {
+            if !matches!(info.kill_state(), Kill::No | Kill::Query) {
+                return Poll::Ready(Err(ReadEnd::Gone));
+            }
+            info.register(cx.waker());
+            io.poll_payload(cx, 0, max, &mut command)
+        });
+        let first = match own_limit {
+            None => first.await,
+            // To the second, as it is asked for.
+            Some(limit) => tokio::time::timeout(limit, first)
+                .await
+                .unwrap_or_else(|_| {
+                    info.kill(Kill::Idle);
+                    Err(ReadEnd::Gone)
+                }),
+        };
+        match first {
+            Ok(()) => Ok(command),
+            Err(ReadEnd::Gone) => self.say_goodbye().await,
+            Err(ReadEnd::Bad(e)) => {
+                self.io.seq = 1;
+                self.last_words(e.into()).await
+            }
+            Err(ReadEnd::BadFrame(e)) => self.last_words(e.into()).await,
+        }
+    }
+
+    async fn say_goodbye<T>(&mut self) -> Result<T, ()> {
+        let kill = self.client.info.kill_state();
+        if kill == Kill::Idle {
+            self.io.seq = 0;
+            return self.last_words(SessionError::IdleTimeout.into()).await;
+        }
+        if kill == Kill::Connection {
+            let registry = &self.worker.shared.registry;
+            let closing = registry.closing.load(std::sync::atomic::Ordering::Acquire);
+            let error = match closing || registry.is_draining() {
+                true => SessionError::Shutdown,
+                false => SessionError::Killed,
+            };
+            self.io.seq = 0;
+            return self.last_words(error.into()).await;
+        }
+        Err(())
+    }
+
+    async fn last_words<T>(&mut self, error: ClientError) -> Result<T, ()> {
+        self.io.put_err(&err_packet(&error));
+        let _ = self.io.flush().await;
+        Err(())
+    }
+}

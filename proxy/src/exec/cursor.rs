@@ -1,0 +1,53 @@
+//! Cursors: one lives on one connection, which stays with the session until it is closed.
+
+use super::bound::Bound;
+use crate::session::statements::ClientStatement;
+use crate::session::{Session, Stop};
+use crate::worker::in_use::Using;
+use catalog::ShardId;
+
+/// Notes the cursor that an execution opened on a shard, or that it opened none (`uses` is `None` then).
+pub(crate) fn note_cursor(
+    s: &mut Session,
+    bound: &Bound<'_>,
+    shard: ShardId,
+    uses: Option<Using>,
+) -> Result<(), Stop> {
+    let open = uses.is_some();
+    let branch = s.branches.get(shard).filter(|_| open);
+    let id = match branch {
+        Some(branch) => branch.conn()?.prepared.get(bound.key),
+        None => None,
+    };
+    bound.statement.cursor.set(id.map(|id| (shard, id)));
+    let uses = uses.filter(|_| id.is_some());
+    bound.statement.cursor_uses.set(uses);
+    if id.is_none() {
+        unpin(s, shard);
+    }
+    Ok(())
+}
+
+/// Closes the cursor of a statement, if one is open.
+pub(crate) fn close_cursor(s: &mut Session, statement: &ClientStatement) {
+    let Some((shard, cursor)) = statement.cursor.take() else {
+        return;
+    };
+    statement.cursor_uses.take();
+    // A server statement with an open cursor cannot be executed by others: close it.
+    if let Some(conn) = s.branches.get(shard).and_then(|b| b.lease.conn().ok()) {
+        conn.queue_close(cursor);
+        conn.prepared.clear();
+    }
+    unpin(s, shard);
+}
+
+/// The connection goes back, unless another cursor is open on it.
+fn unpin(s: &mut Session, shard: ShardId) {
+    if s.client.statements.has_cursor_on(shard) {
+        return;
+    }
+    if let Some(branch) = s.branches.get(shard) {
+        branch.pins.cursor = false;
+    }
+}
