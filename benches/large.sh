@@ -13,7 +13,7 @@ trap '"$bin" quickstart --stop --dir "$dir/q" >/dev/null || true; rm -rf "$dir"'
 "$bin" quickstart --shards 4 --dir "$dir/q" --mysql-port $port --admin-port 24380 --no-demo --detach \
   --shard-option innodb-buffer-pool-size=512M --shard-option skip-log-bin >/dev/null
 at() { mariadb --no-defaults -h127.0.0.1 -uroot -N --quick -P"$1" "${@:2}"; }
-mapfile -t shards < <(cat "$dir"/q/shards/s[1-4]/port)
+mapfile -t shards < <(awk 1 "$dir"/q/shards/s[1-4]/port)
 columns="id INT PRIMARY KEY, g INT NOT NULL, v INT NOT NULL"
 # Straight into a server: table, last id, which of them.
 fill() { echo "INSERT INTO $1 SELECT seq, seq % $rows, CRC32(-seq) >> 1 FROM seq_1_to_$2 WHERE $3;"; }

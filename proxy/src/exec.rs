@@ -357,8 +357,8 @@ pub(crate) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
     if let Some(table) = show::definition::asked(s, run) {
         return Box::pin(show::definition::run(s, (shard, &table), run)).await;
     }
-    if let (Target::Schema(need), Statement::Query) = (&f.target, &run.plan.statement) {
-        let tables = need.sized(run.catalog, &run.route_context(s).args);
+    if let (Target::Schema(_), Statement::Query) = (&f.target, &run.plan.statement) {
+        let tables = f.sized(run.catalog, &run.route_context(s).args);
         if !tables.is_empty() && !run.wants_cursor() {
             return Box::pin(sizes::run(s, shard, &tables, run)).await;
         }

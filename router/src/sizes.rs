@@ -1,4 +1,4 @@
-//! Sizes in information_schema.TABLES: a shard knows those of its own part of a sharded table, so a query that
+//! Sizes in information_schema.TABLES: a shard knows those of its part of a sharded table, so a query that
 //! shows them reads a derived table in which they are the sums over all shards.
 
 use crate::own_triggers::in_place_of;

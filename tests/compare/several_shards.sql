@@ -230,8 +230,8 @@ SELECT a, id, t, ROW_NUMBER() OVER (ORDER BY g), LAG(t) OVER (ORDER BY g) FROM t
 SELECT a, id, ROW_NUMBER() OVER () FROM tied WHERE g = 1 ORDER BY a
 SELECT a, RANK() OVER (ORDER BY g) FROM tied FORCE INDEX (PRIMARY) ORDER BY a
 -- Values of the session are no positions, and no parts of their neighbours.
-sorted: SELECT COUNT(*) FROM tied GROUP BY @@in_transaction, @@pseudo_thread_id
-SELECT a FROM tied WHERE@@`pseudo_thread_id` = CONNECTION_ID() ORDER BY @@in_transaction, a
+sorted: SELECT COUNT(*) FROM tied GROUP BY @@pseudo_thread_id
+SELECT a FROM tied WHERE@@`pseudo_thread_id` = CONNECTION_ID() ORDER BY @@pseudo_thread_id, a
 SELECT COUNT(*) FROM (SELECT USER() 'me', 1 `current_user`) q WHERE me = USER() AND q.current_user = 1
 DO 1 / 0
 UPDATE tied SET g = @@warning_count

@@ -488,7 +488,8 @@ fn clients_are_told_of_settings_that_drivers_decode_by() {
         "SET character_set_results = latin1, character_set_client = latin2",
         "SET @x = 1",
         // As MariaDB's connectors begin.
-        "SET session_track_system_variables = CONCAT(@@global.session_track_system_variables, ',tx_isolation')",
+        "SET session_track_system_variables = \
+         CONCAT(@@global.session_track_system_variables, ',tx_isolation')",
         "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
         "SET tx_isolation = 3, time_zone = '+01:00', unique_checks = 0",
         "SET session_track_system_variables = 'sql_mode,unique_checks'",

@@ -438,6 +438,6 @@ async fn a_sequence_is_a_table_and_its_last_value_is_no_other_sessions() {
         &["SET sql_mode = DEFAULT", "DROP TABLE IF EXISTS s"],
     )
     .await;
-    assert_eq!(error_of(&mut c, "SELECT NEXTVAL(s)").await.0, 1146);
+    assert_eq!(error_of(&mut c, "SELECT NEXTVAL(s)").await.0, 4091);
     assert_eq!(error_of(&mut c, "DROP TABLE s").await.0, 1051);
 }

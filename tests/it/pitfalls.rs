@@ -75,8 +75,15 @@ async fn a_named_lock_excludes_sessions_of_every_database() {
     a.query_drop("CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)")
         .await
         .unwrap();
-    let sql = "SELECT GET_LOCK('x', 0) FROM t WHERE id IN (1, 2, 3, 4, 5, 6)";
+    a.query_drop("INSERT INTO t VALUES (1), (2), (3), (4), (5), (6)")
+        .await
+        .unwrap();
+    let sql = "SELECT GET_LOCK(CONCAT('row', id), 0) FROM locks1.t";
+    assert_eq!(b.query::<u8, _>(sql).await.unwrap(), [1; 6]);
+    assert_eq!(a.query::<u8, _>(sql).await.unwrap(), [0; 6]);
+    a.query_drop("BEGIN").await.unwrap();
     assert_eq!(error_of(&mut a, sql).await.0, 1235);
+    a.query_drop("COMMIT").await.unwrap();
     a.query_drop("SET @x = GET_LOCK('x', 0)").await.unwrap();
     let seen: Option<(u8, u8)> = a.query_first("SELECT @x, IS_FREE_LOCK('x')").await.unwrap();
     assert_eq!(seen, Some((1, 0)));

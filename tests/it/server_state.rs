@@ -75,5 +75,11 @@ async fn time_zones_have_names() {
 async fn the_owner_of_a_lock_is_not_a_connection_to_a_shard() {
     let mut c = connect(shared().port).await;
     let sql = "SELECT GET_LOCK('owned', 0), IS_USED_LOCK('owned') = CONNECTION_ID()";
-    assert_eq!(error_of(&mut c, sql).await.0, 1235);
+    assert_eq!(c.query_first(sql).await.unwrap(), Some((1, 1)));
+    let mut other = connect(shared().port).await;
+    assert_eq!(other.query_first(sql).await.unwrap(), Some((0, 0)));
+    assert_eq!(
+        error_of(&mut c, "SELECT IS_USED_LOCK('owned')").await.0,
+        1235
+    );
 }

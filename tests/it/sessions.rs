@@ -278,10 +278,17 @@ async fn session_functions_tell_of_the_client_everywhere() {
     }
     let n: Option<u32> = c.query_first("SELECT n FROM t WHERE id = 3").await.unwrap();
     assert_eq!(n, Some(id));
-    let refused = c
-        .exec_drop("INSERT INTO t VALUES (?, CURRENT_USER(), 0)", (9,))
-        .await;
-    assert!(refused.unwrap_err().to_string().contains("as a parameter"));
+    let prepared = "INSERT INTO t VALUES (?, CURRENT_USER(), 0)";
+    c.exec_batch(prepared, [(9,), (10,)]).await.unwrap();
+    let own = "SELECT id FROM t WHERE who = CURRENT_USER() AND id > ?";
+    assert_eq!(
+        c.exec::<u32, _, _>(own, (8,))
+            .await
+            .unwrap()
+            .iter()
+            .sum::<u32>(),
+        19
+    );
 }
 
 #[tokio::test]

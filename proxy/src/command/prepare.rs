@@ -92,7 +92,7 @@ async fn definition(s: &mut Session, run: Run<'_>, of_now: bool) -> Result<Prepa
         return prepare_on(s, shard, text, plan, of_now).await;
     }
     // The values of now have the types that the values of each execution will have.
-    let text = session_values::replace(&s.client, text, &lexed.tokens);
+    let text = session_values::replace(s, text, &lexed.tokens);
     prepare_on(s, shard, &text, plan, of_now).await
 }
 

@@ -165,7 +165,7 @@ fn request(s: &Session, run: Run<'_>, sql: PartSql) -> Request {
 
 /// An INSERT by rows with USER() and the like: planned again with their values.
 async fn with_session_values(s: &mut Session, run: Run<'_>) -> Done {
-    let text = session_values::replace(&s.client, run.text, &run.lexed.tokens);
+    let text = session_values::replace(s, run.text, &run.lexed.tokens);
     if text == run.text {
         return Err(InsertError::InsertSessionFunction.into());
     }

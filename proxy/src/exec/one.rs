@@ -116,7 +116,7 @@ pub(super) fn request(s: &Session, run: Run<'_>) -> Request {
     if !run.plan.traits.of_session() && s.client.database.unlike_servers().is_none() {
         return run.request();
     }
-    let text = session_values::replace(&s.client, run.text, &run.lexed.tokens);
+    let text = session_values::replace(s, run.text, &run.lexed.tokens);
     request_with(s, run, text)
 }
 

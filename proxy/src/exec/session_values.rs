@@ -1,6 +1,7 @@
 //! What a statement's text may not ask a shard: the session's values take the places of FOUND_ROWS() and the
 //! like, and the clients' triggers that of all triggers.
 
+use crate::session::Session;
 use crate::session::client_state::ClientState;
 use sql::ident::quote_string;
 use sql::lexer::{Op, Token, TokenKind};
@@ -10,13 +11,15 @@ use sql::splice::Splices;
 const BIG: u64 = 1_000_000_000_000;
 
 /// The text with what the session may see in its place.
-pub(crate) fn replace(client: &ClientState, text: &[u8], tokens: &[Token]) -> Vec<u8> {
+pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
+    let client = &s.client;
     let mut splices = Splices::default();
     for (range, with) in router::own_triggers::replaced(client.database.name(), text, tokens) {
         splices.replace(range, with);
     }
     let of_server = router::lock_holder::compared_ids(text, tokens).unwrap_or_default();
-    let keeps_conditions = !router::stored_code::opens_tables(text, tokens);
+    let keeps_conditions =
+        !s.worker.flavor.get().mariadb || !router::stored_code::opens_tables(text, tokens);
     for (i, t) in tokens.iter().enumerate() {
         let called = |n: usize, op| {
             tokens
@@ -89,7 +92,7 @@ fn own_variable(client: &ClientState, name: &str) -> Option<String> {
     }
 }
 
-/// A statement that opens a table begins with no conditions, else it `keeps_conditions` of the one before.
+/// On MariaDB a statement that opens a table begins with no conditions; others keep those of the one before.
 fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Option<String> {
     let name = String::from_utf8_lossy(written).to_ascii_uppercase();
     let conditions = |n| Some(count(if keeps_conditions { n } else { 0 }));

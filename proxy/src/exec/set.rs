@@ -175,5 +175,5 @@ fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, Stop
         return Ok(value.to_vec());
     }
     let lexed = text::lex(s, value)?;
-    Ok(session_values::replace(&s.client, value, &lexed.tokens))
+    Ok(session_values::replace(s, value, &lexed.tokens))
 }

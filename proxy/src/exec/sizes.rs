@@ -29,7 +29,7 @@ pub(super) async fn run(
         .filter_map(|row| row.into_iter().next())
         .collect();
     let flavor = s.worker.flavor.get();
-    let text = session_values::replace(&s.client, run.text, &run.lexed.tokens);
+    let text = session_values::replace(s, run.text, &run.lexed.tokens);
     let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
     let session = (s.client.database.name(), flavor);
     let text = with_totals(session, (&text, &lexed.tokens), &columns, &totals);

@@ -1,5 +1,5 @@
 //! A worker with many pipelined statements asks Linux not to interrupt other threads for each packet
-//! (SCHED_BATCH, sched(7)). Where a core is free that changes nothing. Where none is, the worker finds several
+//! (SCHED_BATCH, sched(7)). Where a core is free that changes nothing. Else the worker finds several
 //! packets at each turn, and sends their statements in one write.
 //!
 //! A worker with few statements would only wait for others' time slices, so it goes back at once.
@@ -83,7 +83,7 @@ mod policy {
         } else {
             libc::SCHED_OTHER
         };
-        // SAFETY: sched_param is integers alone, for which zeroes are valid; it outlives the call, which reads it.
+        // SAFETY: sched_param is integers alone, for which zeroes are valid; the call only reads it.
         unsafe { libc::sched_setscheduler(0, policy, &std::mem::zeroed()) };
     }
 }

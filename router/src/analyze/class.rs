@@ -40,7 +40,7 @@ impl Class {
 
 impl<'a> Analysis<'a> {
     /// Those of all expressions of a block, its query's ORDER BY included.
-    pub(super) fn classes(&self, block: &Block<'a>) -> Vec<Class> {
+    pub(super) fn classes_in(&self, block: &Block<'a>) -> Vec<Class> {
         let tail = block
             .query
             .into_iter()
@@ -56,7 +56,8 @@ impl<'a> Analysis<'a> {
     /// True if an aggregate or a window may put rows of a block together.
     pub(super) fn combines_rows(&self, block: &Block<'a>) -> bool {
         let may = |c: Class| c.has_aggregate || c.has_window || c.has_unknown_call || c.is_odd;
-        self.blocks.iter().any(|b| b.aggregates_around) || self.classes(block).into_iter().any(may)
+        self.blocks.iter().any(|b| b.aggregates_around)
+            || self.classes_in(block).into_iter().any(may)
     }
 
     /// What an expression has in it, its subqueries left aside.

@@ -55,7 +55,7 @@ impl<'a> Analysis<'a> {
         })
     }
 
-    /// True if each row of `i` that satisfies its restrictions gives at least one row of the block, by itself.
+    /// True if each row of `i` that satisfies its restrictions gives at least one row of the block.
     fn gives_each_row(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
         let [item] = &block.from[..] else {
             return false;

@@ -159,7 +159,7 @@ impl SchemaNeed {
     }
 
     /// The sharded tables whose sizes it may show.
-    pub fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
+    pub(crate) fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
         let mut out = Vec::new();
         let shows = |p: &&Part| p.has_sizes && crate::sizes::may_be_shown(args.text, args.tokens);
         for part in self.parts.iter().filter(shows) {

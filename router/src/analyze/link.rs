@@ -167,7 +167,7 @@ impl<'a> Analysis<'a> {
         })
     }
 
-    /// Of `i.column IN (SELECT ...)`: rows of the subquery with other values than those of `i` decide nothing.
+    /// Of `i.column IN (SELECT ...)`: rows of the subquery with values that `i` lacks decide nothing.
     fn looked_up_by(&self, piece: &Piece<'a>, i: TableInstanceId) -> Option<(End<'a>, End<'a>)> {
         let (Expr::InSubquery { expr, negated, .. }, [query]) = (piece.expr, &piece.queries[..])
         else {

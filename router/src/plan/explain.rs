@@ -1,7 +1,7 @@
 //! The text of EXPLAIN SHARD; golden plan tests print the same.
 
 use crate::Refusal;
-use crate::plan::gather::fetch::Fetch;
+use crate::plan::gather::fetch::TableFetch;
 use crate::plan::gather::{Copied, GatherRoute};
 use crate::plan::insert::{InsertPlan, PartSql};
 use crate::plan::merge::MergeRoute;
@@ -167,10 +167,15 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::One(_) | Operator::Any => {}
         }
     }
-    if matches!(&f.target, Target::Schema(need) if !need.sized(cx.catalog, &cx.args).is_empty()) {
+    remarks(f, cx, operator.is_ok(), out);
+}
+
+/// What holds whatever its operator is; `runs` unless it is refused.
+fn remarks(f: &Forward, cx: &RouteContext<'_>, runs: bool, out: &mut Lines) {
+    if runs && !f.sized(cx.catalog, &cx.args).is_empty() {
         put(out, "sizes", "those of sharded tables are added up");
     }
-    if f.traits.of_session() && operator.is_ok() {
+    if f.traits.of_session() && runs {
         put(
             out,
             "sql",
@@ -238,7 +243,7 @@ fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines
     }
 }
 
-fn fetched(route: &GatherRoute, copied: &Copied, fetch: &Fetch) -> String {
+fn fetched(route: &GatherRoute, copied: &Copied, fetch: &TableFetch) -> String {
     let mut what = copied.table.columns_text().to_string();
     if let Some(filter) = &fetch.filter {
         what += &format!(" where {}", String::from_utf8_lossy(&filter.text).trim());

@@ -249,6 +249,14 @@ impl Forward {
         }
     }
 
+    /// The sharded tables whose sizes it may show from information_schema.
+    pub fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
+        match &self.target {
+            Target::Schema(need) if self.access == Access::Read => need.sized(catalog, args),
+            _ => Vec::new(),
+        }
+    }
+
     /// Shards send less than their rows.
     fn reduced(&self, cx: &RouteContext<'_>, shards: &[ShardId]) -> Option<Operator> {
         let together = self.together.as_ref()?;

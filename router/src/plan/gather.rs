@@ -21,7 +21,7 @@ use crate::views::{self, Needed};
 use as_bytes::AsBytes;
 use catalog::{Placement, ShardId, Sharding, Table, TableName};
 use errors::ReadError;
-use fetch::{Fetch, Uses};
+use fetch::{TableFetch, Uses};
 use opened_once::opened_once;
 use schedule::TableRead;
 use sql::ident::name_of;
@@ -72,7 +72,7 @@ pub struct Copied {
     /// Where its rows come from.
     pub shards: Shards,
     /// Which of them; none if the statement only has a word that is the table's name.
-    pub fetches: Vec<Fetch>,
+    pub fetches: Vec<TableFetch>,
     /// The locking clause that they are read with; empty for none.
     pub lock: Vec<u8>,
 }
@@ -203,7 +203,7 @@ impl Gather {
             tables.push(Copied {
                 table: table.clone(),
                 shards,
-                fetches: fetches.unwrap_or_else(|| vec![Fetch::default()]),
+                fetches: fetches.unwrap_or_else(|| vec![TableFetch::default()]),
                 lock: lock.unwrap_or_default(),
             });
         }

@@ -75,12 +75,14 @@ const READS: [&str; 30] = [
     "SELECT x.id FROM T x WHERE x.P = (SELECT y.Q FROM T y WHERE {y} ORDER BY y.e, y.id LIMIT N, 1)",
     "SELECT x.id, y.c FROM T x J (SELECT n, COUNT(*) c FROM T GROUP BY n) y ON y.n = x.id WHERE {x}",
     "SELECT x.id, y.c FROM T x J (SELECT n, COUNT(*) OVER () c FROM T) y ON y.n = x.id WHERE {x}",
-    "SELECT x.id, y.id FROM (SELECT * FROM T z WHERE {z} ORDER BY Q DESC, id LIMIT N) x J T y ON {xy} WHERE {y}",
+    "SELECT x.id, y.id FROM (SELECT * FROM T z WHERE {z} ORDER BY Q DESC, id LIMIT N) x \
+     J T y ON {xy} WHERE {y}",
     "SELECT x.id, y.id FROM T x J (SELECT n AS id, id AS n FROM T) y ON y.n = x.k WHERE {x}",
     "SELECT x.id, y.id FROM T x J (SELECT w.* FROM T z J T w ON {zw}) y ON {xy} WHERE {x}",
     "WITH y AS (SELECT * FROM T z WHERE {z}) SELECT x.id, (SELECT COUNT(*) FROM y) FROM T x JOIN y ON {xy}",
     "SELECT x.id FROM T x J T y ON {xy} WHERE {x} ORDER BY x.m, x.id LIMIT N, N",
-    "(SELECT id FROM T x WHERE {x} ORDER BY id LIMIT N) UNION ALL (SELECT DISTINCT n FROM T ORDER BY n LIMIT N)",
+    "(SELECT id FROM T x WHERE {x} ORDER BY id LIMIT N) \
+     UNION ALL (SELECT DISTINCT n FROM T ORDER BY n LIMIT N)",
     "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x} FOR UPDATE",
 ];
 const CHANGES: [&str; 6] = [

@@ -42,9 +42,10 @@ async fn a_plan_has_its_time_and_a_full_target_is_refused() {
         );
         let mut s1 = connect(cluster.shard_port).await;
         run(&mut s1, &["ANALYZE TABLE m.t", &set, "FLUSH ENGINE LOGS"]).await;
+        let mut c = connect(cluster.port).await;
         // A server reads its statistics when it opens a table for the first time.
         Victim::of(&cluster, "s1").kill_and_start();
-        let (mut c, until) = (connect(cluster.port).await, Instant::now() + PATIENCE);
+        let until = Instant::now() + PATIENCE;
         while let Err(e) = c.query_drop("SELECT id FROM m.t WHERE id = 1").await {
             assert!(Instant::now() < until, "{e}");
             tokio::time::sleep(Duration::from_millis(100)).await;

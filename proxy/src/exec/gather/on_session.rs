@@ -32,7 +32,7 @@ pub(super) async fn with_named_locks(
     run(s, route, statement).await
 }
 
-/// Copies the rows to the connection that the session holds on the route's shard, and runs the statement there.
+/// Copies the rows to the session's connection to the route's shard, and runs the statement there.
 pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> Done {
     let home = route.scratch;
     let conn = s.branches.held(home)?.conn()?;

@@ -8,7 +8,6 @@ use crate::session::waiting::Ending;
 use crate::session::{Session, Stop};
 use catalog::ShardId;
 use errors::SettingError;
-use router::plan::Target;
 use router::{Operator, Plan, Planned, RouteContext, SessionFacts};
 use shard::{ServerConn, ShardError};
 use wire::framer::Expect;
@@ -136,10 +135,7 @@ pub(super) fn shard_for(s: &Session, asked: &ServerText) -> Result<Option<ShardI
         .client
         .args(&s.worker.text_keys, &select, &lexed.tokens, &[]);
     let operator = match &planned.plan {
-        Plan::Forward(f) if matches!(&f.target, Target::Schema(need) if !need.sized(&catalog, &args).is_empty()) =>
-        {
-            return Ok(None);
-        }
+        Plan::Forward(f) if !f.sized(&catalog, &args).is_empty() => return Ok(None),
         Plan::Forward(f) => f.route(&RouteContext {
             catalog: &catalog,
             args,

@@ -1,4 +1,4 @@
-//! Session tracking toward clients: the values of their session_track_ variables, and what the answer to a SET
+//! Session tracking toward clients: their session_track_ variables, and what the answer to a SET
 //! reports by them. Drivers decode results by these reports, and learn their isolation level from them.
 
 use super::text::is_proxys;

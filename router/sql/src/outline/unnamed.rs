@@ -52,8 +52,10 @@ impl Outline<'_> {
                 .count()
         };
         let ends_value = self.is_word(last, &LAST_OF_VALUES) && count("END") == count("CASE");
-        let is_operand = matches!(kind(before), Some(TokenKind::Op(op)) if !matches!(op, Op::RParen | Op::RBrace))
-            || self.is_word(before, &BEFORE_VALUES);
+        let is_operand = match kind(before) {
+            Some(TokenKind::Op(op)) => !matches!(op, Op::RParen | Op::RBrace),
+            _ => self.is_word(before, &BEFORE_VALUES),
+        };
         !could_be_alias || ends_value || is_operand
     }
 }

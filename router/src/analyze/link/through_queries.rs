@@ -15,7 +15,7 @@ impl<'a> Analysis<'a> {
         self.follow(end, |_, _, _| true)
     }
 
-    /// The column of a table whose rows with a value give the rows of this one with that value, and no others.
+    /// The column of a table whose rows with a value give just the rows of this one with that value.
     pub(super) fn rows_come_from(&self, end: End<'a>) -> Option<End<'a>> {
         // Others may read a query of WITH too.
         self.follow(end, |relation, query, inner| {
@@ -90,7 +90,7 @@ impl<'a> Analysis<'a> {
             false => block.group_by.iter().any(is_it) && !block.has_rollup,
         };
         let is_limited = q.ast.limit_clause.is_some() || q.ast.fetch.is_some();
-        let has_window = self.classes(block).into_iter().any(|c| c.has_window);
+        let has_window = self.classes_in(block).into_iter().any(|c| c.has_window);
         groups_apart && !is_limited && !has_window && !self.may_be_missing(column.0)
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct Uses(Vec<TableUse>);
 
 /// One read of a table for one execution.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Fetch {
+pub struct TableFetch {
     /// The instances that have all their rows once it is done.
     pub serves: Vec<TableInstanceId>,
     /// Which rows; `None` for all.
@@ -73,29 +73,29 @@ impl Uses {
     }
 
     /// The fetches with the values of an execution: one for each use where links may help, else one for all.
-    pub(super) fn fetches(&self, args: &Args<'_>) -> Vec<Fetch> {
-        let each: Vec<Fetch> = self.0.iter().map(|u| u.fetch(args)).collect();
-        let needs_all = |f: &Fetch| f.filter.is_none() && f.links.is_empty();
+    pub(super) fn fetches(&self, args: &Args<'_>) -> Vec<TableFetch> {
+        let each: Vec<TableFetch> = self.0.iter().map(|u| u.fetch(args)).collect();
+        let needs_all = |f: &TableFetch| f.filter.is_none() && f.links.is_empty();
         let is_linked = each.iter().any(|f| !f.links.is_empty());
         if each.len() < 2 || is_linked && !each.iter().any(needs_all) {
             return each;
         }
         let filters: Option<Vec<_>> = each.into_iter().map(|f| f.filter).collect();
-        vec![Fetch {
+        vec![TableFetch {
             serves: self.0.iter().map(|u| u.instance).collect(),
             filter: filters.and_then(|all| FilterText::joined(all, " OR ")),
-            ..Fetch::default()
+            ..TableFetch::default()
         }]
     }
 }
 
 impl TableUse {
-    fn fetch(&self, args: &Args<'_>) -> Fetch {
+    fn fetch(&self, args: &Args<'_>) -> TableFetch {
         let all = self.restrictions.iter();
         let sent: Vec<_> = all.filter_map(|r| FilterText::of(r, args)).collect();
         let is_exact = sent.len() == self.restrictions.len();
         let first = self.first.as_ref().filter(|_| is_exact);
-        Fetch {
+        TableFetch {
             serves: vec![self.instance],
             filter: FilterText::joined(sent, " AND "),
             links: self.links.clone(),

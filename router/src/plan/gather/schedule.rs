@@ -1,7 +1,7 @@
 //! The order in which the fetches of a gather run, and what each asks for: the one with the fewest rows goes
 //! first, and its values find the rows of the next. Questions go out, answers come in; the proxy asks.
 
-use super::fetch::Fetch;
+use super::fetch::TableFetch;
 use super::key_set::KeySet;
 use super::{Copied, GatherRoute, NO_LIMIT};
 use crate::analyze::instance::TableInstanceId;
@@ -34,12 +34,12 @@ pub struct TableRead<'r> {
     pub shards: Shards,
     /// Which of them; `None` for all.
     pub filter: Option<FilterText>,
-    fetch: &'r Fetch,
+    fetch: &'r TableFetch,
 }
 
 impl<'r> TableRead<'r> {
     /// Before anything is known of other tables.
-    pub fn of(copied: &'r Copied, fetch: &'r Fetch) -> Self {
+    pub fn of(copied: &'r Copied, fetch: &'r TableFetch) -> Self {
         Self {
             copied,
             shards: copied.shards.clone(),

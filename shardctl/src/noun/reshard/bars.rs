@@ -1,4 +1,4 @@
-//! A bar for each redistribution and for each of its tables, until all are where they are to go by themselves.
+//! A bar for each redistribution and each table, until all are where they are to go by themselves.
 
 use super::list;
 use crate::cli::Format;
