@@ -113,7 +113,7 @@ impl Tracking {
 }
 
 /// Appends that the database changed.
-fn put_database(out: &mut Vec<u8>, database: &[u8]) {
+pub(crate) fn put_database(out: &mut Vec<u8>, database: &[u8]) {
     let mut inner = Vec::new();
     put_lenenc_bytes(&mut inner, database);
     out.push(SCHEMA);

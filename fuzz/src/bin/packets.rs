@@ -60,8 +60,9 @@ fuzz_target!(|data: &[u8]| {
         Ok(Front::Joined { consumed, .. }) => assert!(consumed <= bytes.len()),
         _ => {}
     }
-    if let Ok(told) = wire::session_state::for_client(bytes) {
-        assert!(wire::session_state::entries(&told).is_ok());
+    if let Ok(changes) = wire::session_state::entries(bytes) {
+        let reported = wire::session_state::Tracking::default().report(changes);
+        assert!(wire::session_state::entries(&reported).is_ok());
     }
     let mut out = Vec::new();
     if let Ok(Some((used, _))) = wire::compress::take_frame(bytes, &mut out) {

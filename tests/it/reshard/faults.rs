@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, connect};
 use crate::configured::servers_of;
 use crate::failures::Victim;
 use crate::peers::signal;
-use crate::shardctl::fine;
+use crate::shardctl::{at, fine};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::time::Duration;
@@ -106,6 +106,9 @@ async fn whatever_goes_wrong_on_the_way_every_row_arrives_once() {
     let mut given_up = 0;
     for round in 0..rounds {
         let what = MOVES[round % MOVES.len()];
+        // The last one may have ended without the shard that was killed, before the proxy saw it come back.
+        let plan = [&["reshard", "plan"], what].concat();
+        wait(&cluster, "all shards", |_| at(cluster.admin, &plan).0 == 0);
         fine(&cluster, &[&["reshard", "start", "--auto"], what].concat());
         // Anywhere between the first row and the end.
         let moment = Duration::from_millis(round as u64 * 397 % 1_900);
