@@ -363,12 +363,13 @@ mod tests {
             "flush tables",
             "flush local privileges, status",
             "flush query cache",
+            "flush tables t",
         ] {
             assert_eq!(k(harmless), Statement::Flush);
         }
         for other in [
             "flush tables with read lock",
-            "flush tables t",
+            "flush tables t for export",
             "flush logs",
             "flush",
         ] {
