@@ -7,6 +7,7 @@ mod fetch;
 mod field_list;
 mod init_db;
 mod kill;
+mod malformed;
 mod prepare;
 mod query;
 mod reset_connection;
@@ -72,9 +73,4 @@ impl Session {
             }
         }
     }
-}
-
-/// ER_MALFORMED_PACKET.
-pub(crate) fn malformed() -> Stop {
-    ProtocolError::Malformed.into()
 }

@@ -54,6 +54,9 @@ pub struct ProxyConfig {
     pub local_infile: bool,
     /// How long a statement waits for tables that are being switched to other shards, before error 1205.
     pub switch_wait_ms: u64,
+    /// How long a change of structure waits for what stands in its way besides locks: transactions in doubt,
+    /// news of the catalog, the dropping of a table that was made in vain.
+    pub ddl_wait_ms: u64,
     /// UPDATE and DELETE without a condition run. Off, they are refused: a forgotten WHERE costs nothing.
     pub every_row_writes: bool,
     /// Statements may give ids that only the proxies know to be unique: for restores.
@@ -83,6 +86,7 @@ impl Default for ProxyConfig {
             plan_cache_bytes: 16 << 20,
             local_infile: true,
             switch_wait_ms: 10_000,
+            ddl_wait_ms: 10_000,
             every_row_writes: true,
             explicit_ids: false,
         }
@@ -130,6 +134,8 @@ pub struct PoolConfig {
     pub connect_timeout_ms: u64,
     /// Time for a KILL to be done on a shard.
     pub kill_timeout_ms: u64,
+    /// How long a COMMIT, or a part of a statement that writes several shards, may go on after KILL QUERY.
+    pub kill_grace_ms: u64,
     /// Time for a shard to say that it is there before a COMMIT on several shards.
     pub ping_timeout_ms: u64,
     /// Time for a shard's answer to COMMIT; what became of it is unknown then.
@@ -196,6 +202,7 @@ impl Default for PoolConfig {
             load_bytes_max: 4 << 30,
             connect_timeout_ms: 3_000,
             kill_timeout_ms: 3_000,
+            kill_grace_ms: 2_000,
             ping_timeout_ms: 3_000,
             commit_timeout_ms: 60_000,
             own_statement_timeout_ms: 10_000,

@@ -1,6 +1,6 @@
 //! What /metrics shows of the proxy at the moment of the request.
 
-use crate::server::Shared;
+use crate::shared::Shared;
 use crate::statistics::durations::Durations;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;
@@ -8,31 +8,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shard::PoolCounts;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, PoisonError};
 
 type Number = Gauge<u64, AtomicU64>;
-
-/// What each worker's pools hold, by shard: workers publish it now and then, because nobody else may
-/// touch their pools.
-#[derive(Debug)]
-pub(crate) struct PublishedPools(Vec<Mutex<Vec<(String, PoolCounts)>>>);
-
-impl PublishedPools {
-    pub(crate) fn new(workers: usize) -> Self {
-        Self((0..workers).map(|_| Mutex::default()).collect())
-    }
-
-    pub(crate) fn publish(&self, worker: usize, pools: Vec<(String, PoolCounts)>) {
-        if let Some(published) = self.0.get(worker) {
-            *published.lock().unwrap_or_else(PoisonError::into_inner) = pools;
-        }
-    }
-
-    pub(crate) fn all(&self) -> Vec<(String, PoolCounts)> {
-        let of = |w: &Mutex<Vec<_>>| w.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        self.0.iter().flat_map(of).collect()
-    }
-}
 
 /// Gauges, set when somebody asks.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 //!
 //! Layer 3. One worker a core, each with its own runtime, listener, pools and plans; a session lives
 //! and dies on its worker. `listener` accepts, `auth` lets in, `session` holds the state, `command` reads
-//! commands and has one COM_ per file, `exec` follows a statement from top to bottom and has one
-//! primitive per file, `show` and `ddl` are what the proxy answers and changes by itself.
+//! commands and has one COM_ per file, `statement` matches a plan, `exec` has one primitive per file,
+//! `show` and `ddl` are what the proxy answers and changes by itself.
 
 mod auth;
 mod buffers;
@@ -17,11 +17,17 @@ mod gauges;
 mod ids;
 mod listener;
 mod metrics;
+mod moving;
 mod plans;
+mod published_pools;
+mod questions;
 mod registry;
 mod server;
 mod session;
+mod shared;
 mod show;
+mod start_error;
+mod statement;
 mod statistics;
 mod traffic;
 pub mod users;
@@ -29,5 +35,7 @@ mod worker;
 
 pub use gauges::ProxyGauges;
 pub use metrics::Metrics;
-pub use server::{LogLevels, Parts, Proxy, Shared, StartError, StartsReshards};
+pub use server::{Parts, Proxy};
+pub use shared::{LogLevels, Shared, StartsReshards};
+pub use start_error::StartError;
 pub use statistics::{Observing, Statistics, Traces};

@@ -3,11 +3,11 @@
 use crate::auth::handshake;
 use crate::buffers::BufferShare;
 use crate::deadlocks;
-use crate::server::Shared;
+use crate::questions::Question;
 use crate::session::client_io::ClientIo;
 use crate::session::{Session, err_packet};
+use crate::shared::Shared;
 use crate::worker::Worker;
-use crate::worker::questions::Question;
 use errors::{ClientError, LoginError};
 use shard::NetStream;
 use socket2::{Domain, Protocol, Socket, Type};

@@ -1,7 +1,7 @@
 //! A statement as the plan cache keeps it, and what was learned from running it.
 
 use crate::eligibility::Eligibility;
-use crate::worker::moving::{Moving, MovingTables};
+use crate::moving::{Moving, MovingTables};
 use catalog::TableName;
 use router::args::text_keys::TextKeys;
 use router::{Local, Mentions, Plan, PlanContext, Planned, ReadNeeds, adds_amounts_only};

@@ -3,36 +3,42 @@
 //! Commands (`command/`) and operators (`exec/`) are functions over the parts that they need; each statement
 //! ends in [`Session::end_statement`].
 
+pub(crate) mod allowed;
 pub(crate) mod branch;
 pub(crate) mod branches;
 pub(crate) mod client_io;
 pub(crate) mod client_state;
 pub(crate) mod counters;
 pub(crate) mod current_database;
+mod described;
 pub(crate) mod diagnostics;
 mod kept;
+mod lock_waits;
+mod measured;
 pub(crate) mod outcome;
 pub(crate) mod settings;
+pub(crate) mod statement_end;
 pub(crate) mod statements;
 mod stop;
 pub(crate) mod transaction;
 pub(crate) mod turns;
 pub(crate) mod waiting;
 
+use self::branches::Branches;
+use self::client_io::ClientIo;
+use self::client_state::{ClientState, TransactionChoice};
+use self::outcome::Last;
+use self::settings::SessionSettings;
+use self::statements::Statements;
+use self::waiting::{UnlessEnded, unless_ended};
 use crate::registry::SessionInfo;
 use crate::users::LoginUser;
 use crate::worker::Worker;
-use branches::Branches;
 use catalog::ShardId;
 use catalog::user::VIRTUAL_DATABASE;
-use client_io::ClientIo;
-use client_state::{ClientState, TransactionChoice};
 use errors::NameError;
-use outcome::Last;
-use settings::SessionSettings;
 use shard::account::AccountId;
 use shard::{ConnClass, ReplySlot};
-use statements::Statements;
 use stats::trace::TraceContext;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -121,6 +127,11 @@ impl Session {
             slot: Rc::default(),
             shown_busy: false,
         }
+    }
+
+    /// Waits; ends with KILL and with the client's leaving. What was waited for is dropped then.
+    pub(crate) fn unless_ended<F: Future>(&mut self, work: F) -> UnlessEnded<'_, F> {
+        unless_ended(&self.worker, &self.io, &self.client.info, work)
     }
 
     /// Makes a database current.

@@ -2,7 +2,6 @@
 //! statements. Digests stay with their workers, which are asked for them.
 
 mod audit_log;
-mod described;
 pub(crate) mod durations;
 mod log_file;
 pub(crate) mod recorder;
@@ -10,10 +9,10 @@ mod traces;
 
 pub use traces::Traces;
 
+use self::audit_log::AuditLog;
+use self::log_file::LogFile;
 use crate::registry::{Registry, SessionInfo};
-use crate::server::StartError;
-use audit_log::AuditLog;
-use log_file::LogFile;
+use crate::start_error::StartError;
 use stats::audit::{AuditEntry, AuditEvent};
 use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig};
 use stats::{
@@ -38,7 +37,7 @@ pub struct Statistics {
     history: Mutex<LoadHistory>,
     ring: Mutex<SlowRing>,
     file: Option<LogFile>,
-    traces: Option<Traces>,
+    pub(crate) traces: Option<Traces>,
     audit: Option<AuditLog>,
     /// Slow statements that were counted alone: there were too many, or the file could not take them.
     left_out: Arc<AtomicU64>,
@@ -133,14 +132,14 @@ impl Statistics {
     }
 
     /// Keeps a slow statement, and hands it to the file; nobody waits for that.
-    fn keep(&self, statement: SlowStatement) {
+    pub(crate) fn keep(&self, statement: SlowStatement) {
         let kept = lock(&self.ring).add(statement);
         if self.file.as_ref().is_some_and(|f| !f.put(kept)) {
             self.leave_out();
         }
     }
 
-    fn leave_out(&self) {
+    pub(crate) fn leave_out(&self) {
         self.left_out.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -1,34 +1,33 @@
 //! One worker: what the sessions of one thread share. Nothing here is ever touched by another thread.
 
+mod answers;
 mod batching;
 pub(crate) mod in_use;
+mod keep_images;
 mod kept_tables;
 pub(crate) mod lock_waits;
-pub(crate) mod moving;
+mod open_pipeline;
 mod pipelines;
 mod pools;
-pub(crate) mod questions;
-mod texts;
+pub(crate) mod texts;
 
 use self::in_use::InUse;
 use self::kept_tables::KeptTables;
 use self::lock_waits::LockWaits;
-use self::moving::MovingTables;
 use self::pipelines::Pipelines;
-use self::pools::InstancePool;
-use self::texts::Texts;
-use crate::exec::merge::weights::Pads;
-use crate::exec::set_statement::Assigned;
+use self::texts::{Assigned, Texts};
 use crate::ids::IdBlocks;
+use crate::moving::MovingTables;
 use crate::plans::CachedPlan;
-use crate::server::Shared;
+use crate::shared::Shared;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
-use catalog::{Catalog, InstanceId};
+use catalog::{Catalog, InstanceId, ShardId};
 use router::PlanCache;
 use router::args::text_keys::TextKeys;
-use shard::Settings;
 use shard::settings::Interner;
+use shard::verbs::collation::Pad;
+use shard::{Settings, ShardError, ShardPool};
 use sql::{Flavor, LexMode, Lexed};
 use stats::DigestId;
 use std::cell::{Cell, RefCell};
@@ -74,8 +73,8 @@ pub(crate) struct Worker {
     pub traffic: RefCell<Rc<TrafficRules>>,
     /// What it counts.
     pub recorder: Recorder,
-    /// What is known of collations.
-    pub pads: Pads,
+    /// What is known of collations, by their names.
+    pads: RefCell<HashMap<String, Option<Pad>>>,
     /// Texts whose places as keys servers have said.
     pub text_keys: Rc<TextKeys>,
     /// How version comments are read.
@@ -84,7 +83,8 @@ pub(crate) struct Worker {
     no_auto_value_on_zero: Cell<bool>,
     lexers: RefCell<Vec<Lexed>>,
     databases: RefCell<Vec<Rc<str>>>,
-    known: Texts,
+    /// What shards have said of texts.
+    pub texts: Texts,
 }
 
 impl Worker {
@@ -114,14 +114,14 @@ impl Worker {
             ids: IdBlocks::new(shared.meta.clone(), shared.given_ids.clone()),
             traffic: RefCell::new(TrafficRules::new(&catalog, &shared.traffic)),
             recorder: Recorder::new(shared.statistics.clone(), index),
-            pads: Pads::default(),
+            pads: RefCell::default(),
             text_keys: Rc::default(),
             flavor: Cell::new(shared.flavor()),
             default_mode: Cell::default(),
             no_auto_value_on_zero: Cell::new(false),
             lexers: RefCell::default(),
             databases: RefCell::default(),
-            known: Texts::default(),
+            texts: Texts::default(),
             shared,
         });
         worker.shared.worker_reached(index, worker.epoch());
@@ -214,6 +214,26 @@ impl Worker {
         self.shared.pools.publish(self.index, pools.collect());
     }
 
+    /// How weights of a collation go on; a shard is asked once.
+    pub(crate) async fn pad_of(
+        &self,
+        shard: ShardId,
+        collation: &str,
+    ) -> Result<Option<Pad>, ShardError> {
+        if let Some(known) = self.pads.borrow().get(collation) {
+            return Ok(known.clone());
+        }
+        let pool = self.pool(shard)?;
+        let mut lease = pool.lease(Default::default(), &self.fresh, None).await?;
+        let conn = lease.conn()?;
+        conn.plan_session(&self.fresh, None);
+        let pad = conn.pad_of(collation).await?;
+        self.pads
+            .borrow_mut()
+            .insert(collation.to_string(), pad.clone());
+        Ok(pad)
+    }
+
     /// A lexer to fill; give it back with [`Self::put_lexer`].
     pub(crate) fn take_lexer(&self) -> Lexed {
         self.lexers.borrow_mut().pop().unwrap_or_default()
@@ -243,4 +263,12 @@ impl Worker {
     pub(crate) fn intern(&self, settings: Settings) -> Rc<Settings> {
         self.interner.borrow_mut().intern(settings)
     }
+}
+
+/// The pool of an instance.
+#[derive(Clone)]
+struct InstancePool {
+    /// The shard that the instance belongs to.
+    shard: ShardId,
+    pool: Rc<ShardPool>,
 }

@@ -16,22 +16,25 @@ mod never;
 pub mod partitions;
 mod rows;
 mod server;
+mod set;
 mod show;
 pub mod staged;
+mod temporary;
 
 use self::ddl::DdlPlan;
 use crate::Refusal;
 use crate::account_tables;
 use crate::analyze::scope::database_of_proxies;
-use crate::names::named;
+use crate::names::{Named, named};
 use crate::privileges::{self, RequiredPrivileges};
 use crate::traits::{Traits, is_word};
 use crate::{own_triggers, stored_code, virtual_tables};
-use catalog::{Catalog, ShardId, TableName};
+use catalog::{Catalog, ShardId, Table, TableName};
 use errors::{NameError, ReadError, SettingError, SqlError};
 use smallvec::SmallVec;
 use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
+use std::sync::Arc;
 
 pub use forward::{
     Access, Forward, Keyed, Operator, Pin, RouteContext, SessionFacts, Shards, Target,
@@ -39,6 +42,7 @@ pub use forward::{
 pub use insert::{InsertPlan, InsertRoute, RowIds};
 pub use local::Local;
 pub use show::shard_of_table;
+pub use temporary::TemporaryPlan;
 
 /// User variables that are not for clients.
 const OWN_VARIABLES: [&str; 2] = ["shardwright_gid", "shardwright_relative"];
@@ -57,8 +61,12 @@ pub enum Plan {
     List(List),
     /// SHOW DATABASES: a shard answers, for the databases that the user may see.
     Databases(ShardId),
-    /// SHOW CREATE PROCEDURE and the like: a shard answers, which shows a body to few.
-    Routine(ShardId),
+    /// SHOW CREATE PROCEDURE and the like: a shard answers, which shows a body to few; the routine's database.
+    Routine(ShardId, Option<String>),
+    /// SHOW CREATE TABLE: a shard answers, and the table's sharding rule is added.
+    Definition(ShardId, Arc<Table>),
+    /// It names a table that the catalog does not know: it runs if the session has a temporary one.
+    Temporary(Box<TemporaryPlan>),
     /// A change of structure.
     Ddl(Box<DdlPlan>),
     /// It is not run.
@@ -122,36 +130,8 @@ impl Planned {
     pub fn of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Self {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
-        let mut traits = Traits::of(text, tokens);
-        traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
-        if ctx.in_own {
-            // DATABASE() is not what a connection would say.
-            traits.session_values |= virtual_tables::asks_for_current(text, tokens);
-        }
         let names = named(ctx.catalog, ctx.database, text, tokens);
-        if names.information_schema {
-            let triggers = own_triggers::replaced(ctx.database, text, tokens);
-            traits.session_values |= !triggers.is_empty();
-        }
-        traits.stored_code = stored_code::may_run(ctx, text, tokens, &statement, &names);
-        let reads = matches!(
-            statement,
-            Statement::Query | Statement::Do | Statement::Explain(_)
-        );
-        traits.analyzes_change = privileges::analyzes_change(text, tokens, &statement);
-        // What a view calls is not seen here.
-        let has_view = names.tables.iter().any(|t| t.is_view());
-        traits.changes_nothing =
-            reads && !traits.stored_code && !traits.analyzes_change && !has_view;
-        traits.gives_id = insert::gives_id(&statement, &names);
-        // What runs inside may ask for it.
-        traits.last_insert_id |= traits.stored_code || traits.gives_id;
-        let opens_nothing = matches!(
-            statement,
-            Statement::Query | Statement::Do | Statement::SqlPrepare(_)
-        );
-        traits.keeps_conditions =
-            opens_nothing && !traits.stored_code && !stored_code::has_from(text, tokens);
+        let traits = traits_of(ctx, (text, tokens), &statement, &names);
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &names, traits);
         let source = Read {
             ctx,
@@ -165,7 +145,9 @@ impl Planned {
             true => Plan::Refuse(NameError::NotUtf8.into()),
             false => match database_of_proxies(text, tokens) {
                 Some(own) => Plan::Refuse(Refusal::unknown_database(own)),
-                None => source.plan(&statement).unwrap_or_else(Plan::Refuse),
+                None => source
+                    .plan(&statement)
+                    .unwrap_or_else(|r| source.refused(r, &statement)),
             },
         };
         let privileges = match &plan {
@@ -189,6 +171,51 @@ impl Planned {
             statement,
         }
     }
+}
+
+/// What a statement asks of its session and connection, by its words, its kind and its tables.
+fn traits_of(
+    ctx: PlanContext<'_>,
+    (text, tokens): (&[u8], &[Token]),
+    statement: &Statement,
+    names: &Named,
+) -> Traits {
+    let mut traits = Traits::of(text, tokens);
+    traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
+    if ctx.in_own {
+        // DATABASE() is not what a connection would say.
+        traits.session_values |= virtual_tables::asks_for_current(text, tokens);
+    }
+    if names.information_schema {
+        let triggers = own_triggers::replaced(ctx.database, text, tokens);
+        traits.session_values |= !triggers.is_empty();
+    }
+    traits.stored_code = stored_code::may_run(ctx, text, tokens, statement, names);
+    let reads = matches!(
+        statement,
+        Statement::Query | Statement::Do | Statement::Explain(_)
+    );
+    traits.analyzes_change = privileges::analyzes_change(text, tokens, statement);
+    // What a view calls is not seen here.
+    let has_view = names.tables.iter().any(|t| t.is_view());
+    traits.changes_nothing = reads && !traits.stored_code && !traits.analyzes_change && !has_view;
+    traits.gives_id = insert::gives_id(statement, names);
+    // What runs inside may ask for it.
+    traits.last_insert_id |= traits.stored_code || traits.gives_id;
+    let opens_nothing = matches!(
+        statement,
+        Statement::Query | Statement::Do | Statement::SqlPrepare(_)
+    );
+    traits.keeps_conditions =
+        opens_nothing && !traits.stored_code && !stored_code::has_from(text, tokens);
+    match statement {
+        Statement::Query => traits.may_show_sizes = names.information_schema,
+        Statement::Insert(_) | Statement::Update | Statement::Delete => traits.changes_rows = true,
+        Statement::Call | Statement::Other => traits.runs_statements = true,
+        Statement::Load(load) => (traits.loads, traits.loads_local_file) = (true, load.local),
+        _ => {}
+    }
+    traits
 }
 
 /// Reserved words behind which a text is a value.
@@ -247,7 +274,7 @@ pub(crate) struct Read<'a> {
     pub text: &'a [u8],
     pub tokens: &'a [sql::Token],
     pub traits: Traits,
-    pub names: &'a crate::names::Named,
+    pub names: &'a Named,
 }
 
 impl Read<'_> {
@@ -294,7 +321,7 @@ impl Read<'_> {
             Statement::Show(show) => self.show(show),
             Statement::ServerAdmin(what) => Err(server::administration(what)),
             Statement::Ddl(ddl) => Ok(Plan::Ddl(Box::new(self.ddl(ddl)))),
-            Statement::Set(set) => local::set(set),
+            Statement::Set(set) => self.set(set),
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
             Statement::BadClause(e) => Err(Refusal::syntax(e)),
             _ => Ok(local::of(statement)),

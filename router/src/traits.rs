@@ -15,6 +15,16 @@ pub struct Traits {
     /// It may give an AUTO_INCREMENT column a value of its own: only the server knows whether
     /// LAST_INSERT_ID() changes.
     pub gives_id: bool,
+    /// INSERT, REPLACE, UPDATE or DELETE.
+    pub changes_rows: bool,
+    /// CALL or a compound statement.
+    pub runs_statements: bool,
+    /// LOAD DATA or LOAD XML.
+    pub loads: bool,
+    /// The same of a file that the client sends.
+    pub loads_local_file: bool,
+    /// A query on information_schema.
+    pub may_show_sizes: bool,
     /// FOUND_ROWS(), ROW_COUNT(), CONNECTION_ID(), USER() and the like: values of the session that a
     /// shard does not know.
     pub session_values: bool,

@@ -38,6 +38,7 @@ impl ViewRows {
         };
         let f = match planned.plan {
             Plan::Forward(f) if !f.traits.of_session() => f,
+            Plan::Temporary(t) => return Err(t.refusal),
             Plan::Refuse(refusal) => return Err(refusal),
             _ => return Err(unfit().into()),
         };

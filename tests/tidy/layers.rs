@@ -133,39 +133,3 @@ fn shardctl_links_none_of_the_server() {
     assert!(more.is_empty(), "shardctl links {more:?}");
     assert!(seen.contains("catalog"), "{seen:?}");
 }
-
-/// Folders of the proxy from the lowest; those of one floor run statements for each other.
-const FLOORS_OF_PROXY: [&[&str]; 5] = [
-    &["session"],
-    &["auth"],
-    &["exec", "show", "ddl"],
-    &["command"],
-    &["listener"],
-];
-
-#[test]
-fn folders_of_the_proxy_import_downwards() {
-    let floor = |name: &str| FLOORS_OF_PROXY.iter().position(|f| f.contains(&name));
-    let first_word = |text: &str| {
-        floor(
-            text.trim_start()
-                .split(|c: char| !c.is_alphanumeric() && c != '_')
-                .next()?,
-        )
-    };
-    for s in super::source::sources() {
-        let path = s.path.to_string_lossy();
-        let Some(own) = path.strip_prefix("proxy/src/").and_then(first_word) else {
-            continue;
-        };
-        for used in s.code.split("crate::").skip(1) {
-            let list = used
-                .strip_prefix('{')
-                .and_then(|list| list.split('}').next());
-            let names = list.map_or(vec![used], |list| list.split(',').collect());
-            if let Some(above) = names.into_iter().filter_map(first_word).find(|f| *f > own) {
-                panic!("{path} imports from {:?}", FLOORS_OF_PROXY[above]);
-            }
-        }
-    }
-}

@@ -3,6 +3,7 @@
 // Nothing of a test is public: here `pub` says that other files of it use something.
 #![allow(unreachable_pub)]
 
+mod circles;
 mod error_packets;
 mod layers;
 mod names;

@@ -1,12 +1,12 @@
 //! A client logs in: greeting, TLS, password, and later COM_CHANGE_USER.
 
-use crate::auth::rights::{may_use, no_entry};
+use super::rights::{may_use, no_entry};
 use crate::metrics::count;
 use crate::registry::Entered;
-use crate::server::Shared;
 use crate::session::LoggedIn;
 use crate::session::client_io::{ClientIo, ReadEnd};
 use crate::session::settings::check_collation;
+use crate::shared::Shared;
 use crate::users::{LoginUser, Verdict};
 use errors::{ClientError, LoginError};
 use shard::NetStream;

@@ -1,8 +1,7 @@
 //! COM_STMT_BULK_EXECUTE: many executions of a statement in one command, which all succeed, or nothing stays.
 
-use crate::command::execute::{
-    current_plan, in_its_database, malformed_execute, reading, refs_of, types_of,
-};
+use super::execute::{current_plan, in_its_database, reading, refs_of, types_of};
+use super::malformed::malformed_execute;
 use crate::exec::bound::{Bound, statement_key};
 use crate::exec::request::{Bulk, Request};
 use crate::exec::write::add_info;
@@ -12,6 +11,7 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::statements::ClientStatement;
 use crate::session::{Done, Outcome, Session, Stop};
+use crate::statement;
 use catalog::{Catalog, ShardId};
 use errors::PrepareError;
 use router::{Access, Plan, Target};
@@ -74,7 +74,7 @@ async fn on_one_shard(
     rows: &[u8],
 ) -> Done {
     s.client.authorize(catalog, &plan.privileges)?;
-    exec::check_conditions(&s.worker, plan)?;
+    exec::admission::check_conditions(&s.worker, plan)?;
     let run = Run {
         text: &statement.text,
         lexed: &statement.lexed,
@@ -83,7 +83,7 @@ async fn on_one_shard(
         plan,
         catalog,
     };
-    exec::admit(s, run)?;
+    exec::admission::admit(s, run)?;
     let _using = run.uses_catalog(s);
     let request = Request::Bulk(Rc::new(Bulk {
         key: statement_key(s, &statement.text, statement.database.on_servers()),
@@ -213,7 +213,7 @@ async fn execution(
         plan,
         catalog,
     };
-    exec::statement(s, run).await
+    statement::run(s, run).await
 }
 
 impl Sum {

@@ -1,12 +1,12 @@
 //! COM_CHANGE_USER: a new login on the same connection.
 
+use super::malformed::malformed;
 use crate::auth::handshake::{authenticate, nonce};
-use crate::command::malformed;
 use crate::registry::SessionInfo;
-use crate::server::Shared;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
 use crate::session::{Done, Outcome, Session, Stop, err_packet};
+use crate::shared::Shared;
 use crate::users::LoginUser;
 use errors::{ClientError, LoginError};
 use shard::NetStream;

@@ -3,24 +3,19 @@
 pub(super) mod as_text;
 pub(super) mod reading;
 
+use super::malformed::malformed_execute;
 use crate::exec::bound::{Bound, statement_key};
 use crate::exec::{self, Run};
 use crate::plans::CachedPlan;
 use crate::session::statements::ClientStatement;
 use crate::session::{Done, Session, Stop};
+use crate::statement;
 use catalog::Catalog;
-use errors::PrepareError;
 use router::args::ParamRef;
 use router::{Local, Plan};
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::command::execute::{BoundParam, Execute, locate_params};
-
-/// ER_WRONG_ARGUMENTS.
-pub(super) fn malformed_execute(e: wire::Malformed) -> Stop {
-    let detail = e.to_string();
-    PrepareError::WrongArguments { detail }.into()
-}
 
 /// Runs a prepared statement.
 pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
@@ -60,7 +55,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
         };
         match !bound.params.is_empty() && as_text::takes_values(&plan.plan) {
             true => as_text::run(s, run, &bound).await,
-            false => exec::statement(s, run).await,
+            false => statement::run(s, run).await,
         }
     })
     .await

@@ -1,6 +1,6 @@
 //! COM_STMT_FETCH.
 
-use crate::command::execute::malformed_execute;
+use super::malformed::malformed_execute;
 use crate::exec::cursor::close_cursor;
 use crate::exec::one;
 use crate::exec::relay::RelayOptions;

@@ -1,6 +1,6 @@
 //! COM_FIELD_LIST: columns of a table, as old clients ask for them.
 
-use crate::command::malformed;
+use super::malformed::malformed;
 use crate::exec::one;
 use crate::exec::relay::RelayOptions;
 use crate::session::{Done, Outcome, Session};

@@ -1,6 +1,6 @@
 //! COM_PROCESS_KILL.
 
-use crate::command::malformed;
+use super::malformed::malformed;
 use crate::exec::kill::kill;
 use crate::session::{Done, Outcome, Session};
 use wire::reply::OkPacket;

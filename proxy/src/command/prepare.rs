@@ -68,7 +68,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
 
 /// What the statement takes and gives. A text `of_now` has rows of this moment in it, and is not met again.
 async fn definition(s: &mut Session, run: Run<'_>, of_now: bool) -> Result<Prepared, Stop> {
-    if let Some(text) = exec::stand_in::text_of(s, run).await? {
+    if let Some(text) = exec::rows::stand_in_text(s, run).await? {
         let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
         let mut lexed = Lexed::new(&text, mode, flavor).map_err(Refusal::syntax)?;
         let catalog = s.worker.catalog();
@@ -128,12 +128,15 @@ fn shard_that_knows(
         },
         Plan::Ddl(_) => Ok(None),
         // Where its temporary tables are, the session's connection knows the others too.
-        Plan::Refuse(r) => match exec::home_of_temporary(s, r) {
+        Plan::Temporary(t) => match exec::beside_temporary::home_of_temporary(s) {
             Some(home) => Ok(Some(home)),
-            None => Err(r.clone().into()),
+            None => Err(t.refusal.clone().into()),
         },
+        Plan::Refuse(r) => Err(r.clone().into()),
         Plan::List(list) => Ok(Some(list.home)),
-        Plan::Databases(shard) | Plan::Routine(shard) => Ok(Some(*shard)),
+        Plan::Databases(shard) | Plan::Definition(shard, _) | Plan::Routine(shard, _) => {
+            Ok(Some(*shard))
+        }
         Plan::Insert(p) => Ok(match &p.table.placement {
             catalog::Placement::Sharded(s) => s.shards().first().copied(),
             _ => Some(any()),
@@ -185,6 +188,7 @@ async fn prepare_on(
     let is_anybodys = !of_now && !s.branches.iter().any(|b| b.pins.may_have_tables());
     if let Some(p) = s
         .worker
+        .texts
         .prepared_definitions(epoch, key)
         .filter(|_| is_anybodys)
     {
@@ -209,7 +213,9 @@ async fn prepare_on(
     };
     let prepared = unless_ended(worker, &s.io, &client.info, preparing).await??;
     if is_anybodys {
-        s.worker.keep_prepared_definitions(epoch, key, &prepared);
+        s.worker
+            .texts
+            .keep_prepared_definitions(epoch, key, &prepared);
     }
     Ok(prepared)
 }

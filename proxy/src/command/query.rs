@@ -1,8 +1,9 @@
 //! COM_QUERY: one statement, or several between semicolons.
 
 use crate::exec::{self, Run};
-use crate::session::outcome::Next;
+use crate::session::statement_end::Next;
 use crate::session::{Done, Session, Stop};
+use crate::statement;
 use router::Refusal;
 use sql::lexer::Op;
 use sql::{Lexed, TokenKind};
@@ -89,7 +90,7 @@ async fn one(s: &mut Session, text: &[u8], lexed: &mut Lexed, more: u16) -> Done
         plan: &plan,
         catalog: &catalog,
     };
-    exec::statement(s, run).await
+    statement::run(s, run).await
 }
 
 /// True if no semicolon stands before the last token.

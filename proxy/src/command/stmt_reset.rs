@@ -1,6 +1,6 @@
 //! COM_STMT_RESET.
 
-use crate::command::execute::malformed_execute;
+use super::malformed::malformed_execute;
 use crate::exec::cursor::close_cursor;
 use crate::session::{Done, Outcome, Session};
 use wire::reply::OkPacket;

@@ -6,8 +6,6 @@ use crate::session::Stop;
 use catalog::{Change as Proposal, Placement, Table};
 use errors::InsertError;
 use meta_client::MetaError;
-use shard::ShardError;
-use sql::ident::quote_string;
 
 impl Change<'_> {
     /// Raises the next id to what a statement says, as the table's servers have it now. It never goes back.
@@ -45,30 +43,13 @@ impl Change<'_> {
     }
 
     async fn counter_on(&self, shard: catalog::ShardId, table: &Table) -> Result<u64, Stop> {
-        let sql = format!(
-            "SELECT AUTO_INCREMENT FROM information_schema.TABLES \
-             WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-            quote_string(&table.name.database, false),
-            quote_string(&table.name.table, false)
-        );
         let (class, fresh) = (self.client.class, self.worker.fresh.clone());
         let pool = self.worker.pool(shard)?;
         let mut lease = pool.lease(class, &fresh, None).await?;
         let conn = lease.conn()?;
         conn.plan_session(&fresh, None);
-        let read: Result<_, ShardError> = async {
-            // MySQL keeps an old answer for a day.
-            if !self.worker.flavor.get().mariadb {
-                conn.run("SET SESSION information_schema_stats_expiry = 0")
-                    .await?;
-                conn.dirty = true;
-            }
-            let answer = conn.run(&sql).await?;
-            answer.text_rows().map_err(|e| conn.broken(e))
-        }
-        .await;
-        let rows = read?;
-        let text = rows.first().and_then(|r| r.first());
-        Ok(text.and_then(|t| t.parse().ok()).unwrap_or(1))
+        Ok(conn
+            .next_id(&table.name, self.worker.flavor.get().mariadb)
+            .await?)
     }
 }

@@ -1,12 +1,12 @@
 //! CREATE TABLE: where it goes, whether its keys allow that, and its entry in the catalog.
 
-use super::Change;
 use super::job::Running;
+use super::{Change, exists};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
-use errors::{ClientError, DdlError, NameError, RuleObstacle};
+use errors::{ClientError, DdlError, RuleObstacle};
 use router::names::{Common, named};
 use schema::users::Spread;
 use schema::{key, read, rule, server_changes};
@@ -18,12 +18,6 @@ use sql::mode::CLAUSE_VERSION;
 use sql::shard_by::{Rule, ShardBy, parse_rule};
 use sql::splice::Splices;
 use sql::{LexMode, Lexed};
-
-/// The error of a name that is taken.
-pub(super) fn exists(name: &TableName) -> NameError {
-    let table = name.table.clone();
-    NameError::TableExists { table }
-}
 
 fn drop_sql(name: &TableName) -> String {
     let (database, table) = (quote_name(&name.database), quote_name(&name.table));

@@ -3,7 +3,8 @@
 
 use super::Change;
 use crate::exec::gather::definition;
-use crate::exec::{self, Run, transaction};
+use crate::exec::{self, Run, rows, transaction};
+use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Session, Stop};
 use catalog::{ShardId, TableName};
 use router::names::{Common, named};
@@ -13,10 +14,7 @@ use sql::ddl::CreateTable;
 use sql::ident::quote_name;
 use sql::splice::Splices;
 use sql::{Lexed, Op, TokenKind};
-use std::time::Duration;
-
-/// How long dropping a table may take that was made in vain.
-const CLEAN_UP_TIME: Duration = Duration::from_secs(30);
+use wire::reply::OkPacket;
 
 /// The statement in parts.
 struct Parts {
@@ -97,23 +95,19 @@ async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<
     let acquired = s.branches.acquire(&s.worker, &s.client, home, false);
     let branch = acquired.await?;
     let conn = branch.conn()?;
-    conn.run(&format!("CREATE TEMPORARY TABLE {table} {definition}"))
-        .await?;
-    conn.state_is_known();
+    conn.create_temporary_table(&table, &definition).await?;
     branch.pins.temporary_tables = true;
     let mut insert = format!("{} INTO {table} ({columns}) ", parts.verb).into_bytes();
     insert.extend_from_slice(query);
     let filled = with_plan(s, &insert, run, async |s, run| {
-        Box::pin(exec::statement(s, run)).await
+        Box::pin(rows::run(s, run)).await
     })
     .await;
     if !filled.as_ref().is_ok_and(|outcome| outcome.error.is_none())
         && let Ok(branch) = s.branches.held(home)
     {
         // One that is lost took the table with it.
-        let drop = format!("DROP TEMPORARY TABLE IF EXISTS {table}");
-        let _ = branch.conn()?.run(&drop).await;
-        branch.conn()?.state_is_known();
+        let _ = branch.conn()?.drop_temporary_tables(&[table]).await;
     }
     filled
 }
@@ -141,19 +135,16 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
     let clause = t.clause.clone().and_then(|range| run.text.get(range));
     let clause = String::from_utf8_lossy(clause.unwrap_or_default());
     let table = quoted(&parts.name);
-    let create = format!("CREATE TABLE {table} {definition} {clause}");
-    with_plan(s, create.as_bytes(), run, async |s, run| {
-        match &run.plan.plan {
-            Plan::Ddl(d) => Change::of(s).run(&d.ddl, run).await,
-            Plan::Refuse(r) => Err(r.clone().into()),
-            _ => Err(Refusal::syntax("no CREATE TABLE").into()),
-        }
-    })
+    create(
+        s,
+        &format!("CREATE TABLE {table} {definition} {clause}"),
+        run,
+    )
     .await?;
     let mut insert = format!("{} INTO {table} ({columns}) ", parts.verb).into_bytes();
     insert.extend_from_slice(query);
     let filled = with_plan(s, &insert, run, async |s, run| {
-        Box::pin(exec::statement(s, run)).await
+        Box::pin(rows::run(s, run)).await
     })
     .await;
     if filled.as_ref().is_ok_and(|outcome| outcome.error.is_none()) {
@@ -165,13 +156,34 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
     s.branches.rollback_all().await;
     let tables = std::slice::from_ref(&t.table);
     s.client.info.set_cleaning_up(true);
-    let dropped = async { Change::of(s).drop_tables(tables, true).await };
-    let dropped = tokio::time::timeout(CLEAN_UP_TIME, dropped).await;
+    let mut change = Change::of(s);
+    let dropped = tokio::time::timeout(change.patience(), change.drop_tables(tables, true)).await;
     s.client.info.set_cleaning_up(false);
     if !matches!(dropped, Ok(Ok(()))) {
         tracing::warn!(table = %parts.name, "a new table whose rows could not be written stays");
     }
     filled
+}
+
+/// Makes the statement's table by another text; gives what the shards said.
+pub(super) async fn create(
+    s: &mut Session,
+    text: &str,
+    run: Run<'_>,
+) -> Result<(OkPacket, Diagnostics), Stop> {
+    with_plan(s, text.as_bytes(), run, async |s, run| {
+        match &run.plan.plan {
+            Plan::Ddl(d) => {
+                s.client.authorize(run.catalog, &run.plan.privileges)?;
+                let mut change = Change::of(s);
+                change.run(&d.ddl, run).await?;
+                Ok((change.ok, change.notes))
+            }
+            Plan::Refuse(r) => Err(r.clone().into()),
+            _ => Err(Refusal::syntax("no CREATE TABLE").into()),
+        }
+    })
+    .await
 }
 
 /// Runs another text in place of the statement's.

@@ -1,8 +1,7 @@
 //! Stored functions without tables are on every shard: any statement can call them where its rows are.
 
-use super::Change;
-use super::on_shard::Defines;
 use super::on_shard::Ends;
+use super::{Change, Defines};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::ShardId;

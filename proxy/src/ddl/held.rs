@@ -1,9 +1,9 @@
 //! What takes rows away for good, or gives a name to another table, begins on no shard before every shard has
 //! given up the tables. A transaction that uses them would else find one shard changed and another not.
 
-use super::Change;
 use super::job::Running;
 use super::on_shard::{Answer, Ends};
+use super::{Change, Held};
 use crate::session::waiting::Ending;
 use crate::session::{Stop, err_packet};
 use catalog::job::Effect;
@@ -11,8 +11,7 @@ use catalog::{ShardId, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
 use router::plan::ddl::steps::JobStep;
-use shard::{Login, ServerConn, ShardError};
-use sql::ident::quote_qualified;
+use shard::{ServerConn, ShardError};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -37,16 +36,6 @@ const LOOK: Duration = Duration::from_millis(2);
 
 /// How long a RENAME may wait for its tables on the first shard, when they were let go for it.
 const RENAME_WAIT_S: u32 = 3;
-
-/// A connection that has locked tables on its shard.
-pub(super) struct Held {
-    shard: ShardId,
-    tables: Vec<TableName>,
-    pub login: Login,
-    pub conn: ServerConn,
-    /// The change runs on another connection, since servers allow it under no locks.
-    pub is_beside: bool,
-}
 
 impl Change<'_> {
     /// TRUNCATE TABLE or DROP TABLE of one table.
@@ -188,10 +177,11 @@ impl Change<'_> {
         let locking = all.into_iter().map(async |mut held| {
             let (login, thread_id) = (held.login.clone(), held.conn.thread_id);
             let ending = Ending::with_client(login.clone(), thread_id);
-            let lock = |t: &TableName| format!("{} WRITE", quote_qualified(&t.database, &t.table));
-            let locks: Vec<_> = held.tables.iter().map(lock).collect();
-            let lock = format!("LOCK TABLES {}", locks.join(", "));
-            let locked = ending.waits(self.io, &self.client.info, held.conn.run(&lock));
+            let locked = ending.waits(
+                self.io,
+                &self.client.info,
+                held.conn.lock_tables(&held.tables),
+            );
             match tokio::time::timeout(wait, locked).await {
                 Ok(locked) => (held, Some(locked)),
                 Err(_) => {
@@ -232,15 +222,15 @@ impl Change<'_> {
         let thread_id = conn.thread_id;
         if matches!(ends, Ends::WithClient) {
             // Nothing is done yet, and its server alone can say whether it has given up.
-            let limit = format!("SET SESSION lock_wait_timeout = {RENAME_WAIT_S}");
-            conn.run(&limit).await?;
+            let limit = format!("lock_wait_timeout = {RENAME_WAIT_S}");
+            conn.set_session(&limit).await?;
         }
         let mut change = pin!(self.change_over(&mut conn, &login, sql, ends));
         let let_go = async {
             for mut held in held {
                 until_next_in_line(&mut held.conn, thread_id).await;
                 // One that is lost has let go, too.
-                let _ = held.conn.run("UNLOCK TABLES").await;
+                let _ = held.conn.unlock_tables().await;
             }
         };
         tokio::select! {
@@ -262,17 +252,12 @@ impl Change<'_> {
 
 /// Waits until a statement waits for a table, for a moment.
 async fn until_next_in_line(conn: &mut ServerConn, thread_id: u32) {
-    let waits = format!(
-        "SELECT COUNT(*) FROM information_schema.processlist WHERE id = {thread_id} \
-         AND state LIKE 'Waiting for table metadata lock%'"
-    );
     let until = Instant::now() + FIRST_WAIT;
     while Instant::now() < until {
         // Behind the last one that was let go, too: it may not have noticed yet.
         tokio::time::sleep(LOOK).await;
-        match conn.run(&waits).await.map(|answer| answer.number()) {
-            Ok(Some(0)) => {}
-            _ => return,
+        if conn.waits_for_table(thread_id).await.unwrap_or(true) {
+            return;
         }
     }
 }

@@ -10,8 +10,6 @@ use std::time::{Duration, Instant};
 use txn::undo::driver::settle;
 use txn::undo::setup::{Kept, has_undo_tables, keep_no_images};
 
-/// How long a change waits for transactions that are in doubt, or that use the table.
-const WAIT: Duration = Duration::from_secs(10);
 /// Between two attempts.
 const TRY_AGAIN: Duration = Duration::from_millis(50);
 
@@ -58,7 +56,7 @@ impl Change<'_> {
             return Ok(None);
         }
         settle(&mut conn).await?;
-        let until = Instant::now() + WAIT;
+        let until = Instant::now() + self.patience();
         for table in tables {
             loop {
                 let why = match keep_no_images(&mut conn, table).await? {

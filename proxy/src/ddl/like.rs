@@ -4,7 +4,6 @@ use super::Change;
 use crate::session::Stop;
 use catalog::{ShardId, TableName};
 use schema::foreign_key::without;
-use shard::ShardError;
 use sql::ddl::CreateTable;
 use sql::ident::{quote_name, quote_qualified};
 
@@ -29,11 +28,9 @@ impl Change<'_> {
         else {
             return Ok(None);
         };
-        let show = format!(
-            "SHOW CREATE TABLE {}",
-            quote_qualified(&like.database, &like.table)
-        );
-        let create = self.shown(*from, &show).await?;
+        let mut conn = self.connect_strongest(*from).await?;
+        let quoted = quote_qualified(&like.database, &like.table);
+        let create = conn.table_definition(&quoted).await?;
         let head = format!("CREATE TABLE {} ", quote_name(&like.table));
         let rest = create.strip_prefix(&head).and_then(without);
         Ok(rest.map(|rest| {
@@ -45,14 +42,6 @@ impl Change<'_> {
             let name = quote_qualified(&name.database, &name.table);
             format!("CREATE TABLE {condition}{name} {}", without_next_id(&rest))
         }))
-    }
-
-    async fn shown(&self, shard: ShardId, show: &str) -> Result<String, ShardError> {
-        let mut conn = self.connect_strongest(shard).await?;
-        let answer = conn.run(show).await?;
-        let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-        let create = rows.into_iter().next().and_then(|r| r.into_iter().nth(1));
-        Ok(create.unwrap_or_default())
     }
 }
 

@@ -1,6 +1,6 @@
 //! A statement that changes structure, on one shard: with whose account, and over which connection.
 
-use super::Change;
+use super::{Change, Defines};
 use crate::exec::Run;
 use crate::session::Stop;
 use crate::session::diagnostics::{self, Diagnostics};
@@ -21,16 +21,6 @@ async fn warned(
         _ => diagnostics::fetch(conn).await?,
     };
     Ok((ok, warnings))
-}
-
-/// What a change makes that gets a definer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Defines {
-    Nothing,
-    /// Servers evaluate parts of it while it is made.
-    Evaluated,
-    /// Nothing of it runs before it is used.
-    Stored,
 }
 
 /// What a shard says of a change, with what it warned of.

@@ -2,6 +2,7 @@
 //! their foreign keys refer to.
 
 use super::Change;
+use super::settled::BEHIND_CODE;
 use crate::exec::Run;
 use catalog::{Catalog, Command, Redefined, Rejected, Table, TableName};
 use meta_client::MetaError;
@@ -9,13 +10,9 @@ use schema::redefined;
 use sql::ObjectName;
 use sql::cursor::Cursor;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// How often it is tried while others change the catalog.
 const TRIES_MAX: u32 = 5;
-
-/// How long it waits for what they changed.
-const CATCH_UP: Duration = Duration::from_secs(2);
 
 /// Tables that refer to these by foreign keys.
 pub(super) fn referring(catalog: &Catalog, names: &[TableName]) -> Vec<TableName> {
@@ -50,35 +47,49 @@ impl Change<'_> {
         out
     }
 
-    /// Reads tables from their shards again and tells the catalog. What it is read for is done already, so a
-    /// failure is not the client's: the drift check shows what is left.
+    /// Reads tables from their shards again for the catalog. What they are read for is done already, so a
+    /// failure is a warning.
     pub(super) async fn read_again(&mut self, names: &[TableName]) {
+        if let Err(why) = self.put_definitions(names).await {
+            tracing::warn!(why, "the catalog has an old definition");
+            let text =
+                format!("the change is made; the catalog follows with the next drift check: {why}");
+            self.notes.warn(BEHIND_CODE, text);
+        }
+    }
+
+    async fn put_definitions(&mut self, names: &[TableName]) -> Result<(), String> {
         for _ in 0..TRIES_MAX {
             let catalog = self.worker.catalog();
-            let mut tables: Vec<Redefined> = Vec::new();
+            let (mut tables, mut read) = (Vec::new(), Ok(()));
             for name in names {
                 match self.as_it_is(&catalog, name).await {
                     Ok(new) => tables.extend(new),
-                    Err(why) => tracing::warn!(table = %name, why, "not read again"),
+                    Err(why) => read = Err(format!("{name}: {why}")),
                 }
             }
             if tables.is_empty() {
-                return;
+                return read;
             }
             let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
             let command = Command::SetDefinitions { tables };
             match meta.propose_as(user, command, Some(catalog.epoch)).await {
-                Ok(now) => return self.worker.set_catalog(now),
+                Ok(now) => {
+                    self.worker.set_catalog(now);
+                    return read;
+                }
                 Err(MetaError::Rejected(Rejected::Epoch { now, .. })) => self.catch_up(now).await,
-                Err(error) => return tracing::warn!(%error, "the catalog does not know yet"),
+                Err(error) => return Err(error.to_string()),
             }
         }
+        Err("others keep changing the catalog".to_string())
     }
 
-    /// Waits, at most [`CATCH_UP`], for the catalog of an epoch to come here.
+    /// Waits for the catalog of an epoch to come here.
     async fn catch_up(&self, epoch: u64) {
         let mut news = self.worker.shared.meta.watch();
-        let known = tokio::time::timeout(CATCH_UP, news.wait_for(|c| c.epoch >= epoch)).await;
+        let known =
+            tokio::time::timeout(self.patience(), news.wait_for(|c| c.epoch >= epoch)).await;
         if let Ok(Ok(catalog)) = known {
             self.worker.set_catalog(catalog.clone());
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// lock_wait_timeout of a session that has not set it, as MariaDB's.
 const LOCK_WAIT_S: u64 = 86_400;
 /// ER_UNKNOWN_ERROR: there is none for a proxy that does not follow.
-const BEHIND_CODE: &str = "1105";
+pub(super) const BEHIND_CODE: &str = "1105";
 
 impl Change<'_> {
     /// Waits until every proxy plans by this epoch and no statement on the objects uses an older one, or says
@@ -60,6 +60,11 @@ impl Change<'_> {
         };
         let reached = peers.wait_for_epoch(&wanted, peers.patience(statements));
         unless_ended(&self.worker, self.io, &self.client.info, reached).await
+    }
+
+    /// How long it waits for what is no lock.
+    pub(super) fn patience(&self) -> Duration {
+        Duration::from_millis(self.worker.shared.config.ddl_wait_ms)
     }
 
     pub(super) fn lock_wait_timeout(&self) -> Duration {

@@ -1,24 +1,15 @@
 //! Temporary tables: a statement about one goes to the connection that it lives on, and hits it rather than
 //! the permanent table of its name, as on one server.
 
-use super::Change;
-use crate::exec::{self, Run, one, transaction};
+use super::{Change, from_query};
+use crate::exec::temporary::{definition, homes, quoted};
+use crate::exec::{Run, one, transaction};
 use crate::session::{Done, Session, Stop};
-use catalog::{Placement, ShardId, TableName};
+use catalog::{Placement, ShardId};
 use errors::DdlError;
-use router::Refusal;
+use sql::ObjectName;
 use sql::ddl::{CreateTable, Ddl};
-use sql::ident::{name_of, quote_name, quote_qualified};
-use sql::{Lexed, ObjectName};
-
-/// How a server begins the definition of a temporary table.
-const DEFINITION: &str = "CREATE TEMPORARY TABLE ";
-
-/// The shards where the session may have temporary tables.
-fn homes(s: &Session) -> Vec<ShardId> {
-    let all = s.branches.iter().filter(|b| b.pins.may_have_tables());
-    all.map(|b| b.shard).collect()
-}
+use sql::ident::name_of;
 
 /// The shard where the session has the temporary tables that a statement is about, or may have some. Stored
 /// code can have made them on any that it ran on.
@@ -109,9 +100,7 @@ async fn about<'t>(
     let Change { ok, notes, .. } = change;
     let names: Vec<_> = temporary.iter().map(|t| quoted(t)).collect();
     let conn = s.branches.held(shard)?.conn()?;
-    let drop = format!("DROP TEMPORARY TABLE {}", names.join(", "));
-    conn.run(&drop).await?;
-    conn.state_is_known();
+    conn.drop_temporary_tables(&names).await?;
     Ok(Some(Ok(super::answer(s, ok, notes, run))))
 }
 
@@ -143,18 +132,9 @@ async fn copy(
     let clause = String::from_utf8_lossy(clause.unwrap_or_default());
     let name = quoted(&t.table);
     let text = format!("CREATE {or_replace}TABLE {if_not_exists}{name} {columns} {clause}");
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    let mut lexed = Lexed::new(text.as_bytes(), mode, flavor).map_err(Refusal::syntax)?;
-    let catalog = s.worker.catalog();
-    let plan = exec::plan(&s.worker, &s.client, &catalog, text.as_bytes(), &mut lexed);
-    let inner = Run {
-        text: text.as_bytes(),
-        lexed: &lexed,
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
-    Ok(Some(Box::pin(exec::statement(s, inner)).await))
+    transaction::commit_all(s).await?;
+    let (ok, notes) = from_query::create(s, &text, run).await?;
+    Ok(Some(Ok(super::answer(s, ok, notes, run))))
 }
 
 /// A permanent object cannot be made from a temporary table: it is made on another connection.
@@ -180,45 +160,6 @@ async fn refuse_use(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(),
     Ok(())
 }
 
-/// The definition of a table, if it is a temporary one.
-async fn definition(
-    s: &mut Session,
-    shard: ShardId,
-    table: &ObjectName,
-) -> Result<Option<String>, Stop> {
-    let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
-    acquired.await?;
-    definition_there(s, shard, table).await
-}
-
-/// The same on a connection as the session left it; the table has its database.
-async fn definition_there(
-    s: &mut Session,
-    shard: ShardId,
-    table: &ObjectName,
-) -> Result<Option<String>, Stop> {
-    let conn = s.branches.held(shard)?.conn()?;
-    let answer = match conn
-        .run(&format!("SHOW CREATE TABLE {}", quoted(table)))
-        .await
-    {
-        Ok(answer) => answer,
-        Err(shard::ShardError::Server { .. }) => return Ok(None),
-        Err(e) => return Err(s.branches.lost(shard, e).await),
-    };
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-    let text = rows.into_iter().next().and_then(|r| r.into_iter().nth(1));
-    let text = text.map(schema::with_backticks);
-    Ok(text.filter(|t| t.starts_with(DEFINITION)))
-}
-
-fn quoted(t: &ObjectName) -> String {
-    match &t.database {
-        Some(database) => quote_qualified(database, &t.name),
-        None => quote_name(&t.name),
-    }
-}
-
 /// A temporary table that hid a table of several shards would be seen on one of them only.
 pub(super) fn check_name(s: &mut Session, t: &CreateTable, home: ShardId) -> Result<(), Stop> {
     let change = Change::of(s);
@@ -231,36 +172,4 @@ pub(super) fn check_name(s: &mut Session, t: &CreateTable, home: ShardId) -> Res
         Some(Placement::Single(shard)) if shard == home => Ok(()),
         Some(_) => Err(DdlError::TemporaryApart.into()),
     }
-}
-
-/// A temporary table hides the permanent one of its name, also one that another session made later. A
-/// statement that does not run beside it, with all its tables, would reach that.
-pub(crate) async fn check_hidden(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
-    for home in homes(s) {
-        check_hidden_on(s, home, run).await?;
-    }
-    Ok(())
-}
-
-async fn check_hidden_on(s: &mut Session, home: ShardId, run: Run<'_>) -> Result<(), Stop> {
-    let is_home = |name: &TableName| {
-        let table = run.catalog.table(&name.database, &name.table);
-        table.is_some_and(
-            |t| matches!(t.placement, Placement::Single(s) | Placement::View(s) if s == home),
-        )
-    };
-    if run.plan.tables.iter().all(is_home) {
-        return Ok(());
-    }
-    for name in run.plan.tables.iter() {
-        let object = ObjectName {
-            database: Some(name.database.clone()),
-            name: name.table.clone(),
-        };
-        // It only looks: the shard must not become a part of the transaction for that.
-        if definition_there(s, home, &object).await?.is_some() {
-            return Err(DdlError::TemporaryApart.into());
-        }
-    }
-    Ok(())
 }

@@ -1,8 +1,7 @@
 //! Triggers of tables with rows on several shards: each shard has them, made and dropped by one job.
 
-use super::on_shard::Defines;
 use super::on_shard::Ends;
-use super::{Change, answer, check};
+use super::{Change, Defines, answer, check};
 use crate::exec::{Run, transaction};
 use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId, Table, TableName};

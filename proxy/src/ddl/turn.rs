@@ -14,7 +14,6 @@ use errors::MetadataError;
 use meta_client::MetaError;
 use shard::account::AccountId;
 use shard::{ServerConn, ShardError};
-use sql::ident::quote_string;
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -24,7 +23,7 @@ const ASKED_S: u64 = 1;
 /// Pause before a statement begins anew.
 const NEWS: Duration = Duration::from_millis(10);
 /// A change may take days, and its lock is idle meanwhile: a year, the most that servers take.
-const IDLE: &str = "SET SESSION wait_timeout = 31536000";
+const IDLE: &str = "wait_timeout = 31536000";
 
 /// What a session has while it changes objects.
 #[derive(Default)]
@@ -35,17 +34,16 @@ impl Turn {
     pub(super) async fn end(&self) {
         if let Some(mut conn) = self.0.take() {
             // Else the server takes it back when the connection is gone.
-            let _ = conn.run("DO RELEASE_ALL_LOCKS()").await;
+            let _ = conn.release_locks().await;
         }
     }
 }
 
-/// The name of the lock of whoever changes these objects, as an expression. Clients cannot guess it.
+/// The name of the lock of whoever changes these objects. Clients cannot guess it.
 fn lock_of(catalog: &Catalog, objects: &[TableName]) -> String {
     let names = objects.iter().map(TableName::to_string);
     let all = names.collect::<Vec<_>>().join(",").to_lowercase();
-    let text = format!("ddl {} {all}", catalog.cluster);
-    format!("LEFT(SHA2({}, 256), 60)", quote_string(&text, false))
+    format!("ddl {} {all}", catalog.cluster)
 }
 
 fn shown(objects: &[TableName]) -> String {
@@ -122,9 +120,8 @@ impl Change<'_> {
     /// A connection that has the lock; `None` if another has it.
     async fn ask_for(&self, shard: ShardId, lock: &str) -> Result<Option<ServerConn>, ShardError> {
         let mut conn = self.connect_own(shard).await?;
-        conn.run(IDLE).await?;
-        let answer = conn.run(&format!("SELECT GET_LOCK({lock}, 0)")).await?;
-        Ok((answer.number() == Some(1)).then_some(conn))
+        conn.set_session(IDLE).await?;
+        Ok(conn.get_lock(lock, 0).await?.then_some(conn))
     }
 
     /// With the process's own account, which ends when the proxy has lost its place.
@@ -155,9 +152,9 @@ impl Change<'_> {
         let (lock, object) = (lock_of(&catalog, &job.objects), shown(&job.objects));
         let asked = async {
             let mut conn = self.connect_own(shard).await?;
-            conn.run(&format!("SELECT IS_FREE_LOCK({lock})")).await
+            conn.is_lock_taken(&lock).await
         };
-        if asked.await.is_ok_and(|a| a.number() == Some(0)) {
+        if asked.await.unwrap_or(false) {
             self.client.turns.met = Some(Met::Worker {
                 shard,
                 lock,
@@ -218,9 +215,8 @@ impl Change<'_> {
         let waited = async {
             let mut conn = self.connect_own(*shard).await?;
             while Instant::now() < until {
-                let get = format!("SELECT GET_LOCK({lock}, {ASKED_S})");
-                if conn.run(&get).await?.number() == Some(1) {
-                    conn.run("DO RELEASE_ALL_LOCKS()").await?;
+                if conn.get_lock(lock, ASKED_S).await? {
+                    conn.release_locks().await?;
                     return Ok::<_, ShardError>(true);
                 }
             }

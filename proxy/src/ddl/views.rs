@@ -1,8 +1,7 @@
 //! Views: on one shard, or on all if each of them can answer for its part.
 
-use super::Change;
 use super::job::Running;
-use super::on_shard::Defines;
+use super::{Change, Defines};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
@@ -35,7 +34,7 @@ impl Change<'_> {
         let name = self.full_name(view)?;
         let old = self.find(&name);
         if old.as_ref().is_some_and(|t| !replace || !t.is_view()) {
-            return Err(super::create::exists(&name).into());
+            return Err(super::exists(&name).into());
         }
         let Home { shards, rows } = self.home_of_view(&name, query, run)?;
         let first = shards

@@ -1,23 +1,24 @@
 //! Temporary tables beside rows of other shards. They live on one connection of the session: what a condition
 //! reads from them alone becomes values in the statement; else the rows of the others are copied there.
 
+use super::admission::CarryOut;
 use super::gather::on_session;
 use super::planned_text::PlannedText;
-use super::{Run, one, statement};
+use super::{Run, one};
 use crate::session::branch::Branch;
 use crate::session::{Done, Session, Stop};
 use catalog::{ShardId, TableName};
-use errors::{Cause, NameError, ReadError};
+use errors::ReadError;
 use router::Refusal;
 use router::names::named;
+use router::plan::TemporaryPlan;
 use router::plan::gather::gather_of;
 use router::traits::is_word;
 use shard::ShardError;
 use shard::conn::{ServerAnswer, TextRow};
 use sql::ident::quote_name;
-use sql::insert::InsertSource;
 use sql::splice::Splices;
-use sql::{Lexed, Op, Statement, Token, TokenKind};
+use sql::{Lexed, Op, Token, TokenKind};
 use std::ops::Range;
 use wire::column::{ResultColumn, column_type as t};
 
@@ -30,47 +31,38 @@ const VALUE_BYTES_MAX: u32 = 255;
 /// Errors of names that mean nothing where a query stands alone: columns, tables, and columns of one name.
 const NOT_THERE: [u16; 3] = [1054, 1146, 1060];
 
-/// Runs a statement that was refused for a name that only a connection of the session knows; `None` if there
-/// is no such table.
+/// Runs a statement with a name that only a connection of the session may know; `again` runs it with values
+/// in the place of that table.
 pub(super) async fn run(
     s: &mut Session,
-    refusal: &Refusal,
+    plan: &TemporaryPlan,
     run: Run<'_>,
-) -> Result<Option<Done>, Stop> {
-    let Some((home, name)) = home_of_temporary(s, refusal).zip(missing(refusal)) else {
-        return Ok(None);
+    again: impl CarryOut,
+) -> Done {
+    let home = match home_of_temporary(s) {
+        Some(home) if is_there(s, home, &plan.table).await? => home,
+        _ => return Err(plan.refusal.clone().into()),
     };
-    if !is_there(s, home, &name).await? {
-        return Ok(None);
-    }
-    if takes_values(s, run)
+    if takes_values(s, plan, run)
         && let Some(text) = with_values(s, home, run).await?
     {
-        return Ok(Some(Box::pin(again(s, &text, run)).await));
+        let other = PlannedText::new(s, run.catalog, &text)?;
+        let run = Run { bound: None, ..run };
+        return Box::pin(again(s, other.in_place_of(run))).await;
     }
-    let table = name.to_string();
     if run.wants_cursor() {
         return Err(ReadError::Cursor.into());
     }
-    match on_session::is_possible(s) && changes_no_other(s, run) {
-        true => Ok(Some(on_connection(s, home, run).await)),
-        false => Err(ReadError::BesideTemporary { table }.into()),
+    let table = plan.table.to_string();
+    match plan.query.filter(|_| on_session::is_possible(s)) {
+        Some(0) => on_connection(s, home, run.text, run).await,
+        Some(at) => on_connection(s, home, run.text_from(at), run).await,
+        None => Err(ReadError::BesideTemporary { table }.into()),
     }
 }
 
-/// The table that a statement was refused for because the catalog does not know it.
-fn missing(refusal: &Refusal) -> Option<TableName> {
-    match refusal.cause() {
-        Cause::Names(NameError::NoSuchTable { database, table }) => {
-            Some(TableName::new(database, table))
-        }
-        _ => None,
-    }
-}
-
-/// The shard on which the session has temporary tables, if one of them may be what a refusal is about.
-pub(crate) fn home_of_temporary(s: &Session, refusal: &Refusal) -> Option<ShardId> {
-    missing(refusal)?;
+/// The shard on which the session has temporary tables, or may have some.
+pub(crate) fn home_of_temporary(s: &Session) -> Option<ShardId> {
     let find = |has: fn(&Branch) -> bool| s.branches.iter().find(|b| has(b));
     let known = find(|b| b.pins.temporary_tables);
     let found = known.or_else(|| find(|b| b.pins.stored_code));
@@ -78,20 +70,13 @@ pub(crate) fn home_of_temporary(s: &Session, refusal: &Refusal) -> Option<ShardI
 }
 
 /// True if the statement can run as another text, with values that another statement has read: a prepared one
-/// has its parameters, and rows in another form; and what depends on the session means something else
-/// elsewhere.
-fn takes_values(s: &Session, run: Run<'_>) -> bool {
-    let (settings, traits) = (&s.client.settings, run.plan.traits);
-    let has = |w: &[u8]| run.lexed.tokens.iter().any(|t| is_word(run.text, *t, w));
-    let is_change = matches!(run.plan.statement, Statement::Update | Statement::Delete);
-    let is_plain = run
-        .bound
-        .is_none_or(|b| b.refs.is_empty() && is_change && !has(b"RETURNING"));
-    let of_session = traits.of_session() || traits.last_insert_id || traits.diagnostics;
-    // A name may be that of another query of the statement.
-    is_plain
-        && !of_session
-        && !has(b"WITH")
+/// has its parameters, and rows in another form.
+fn takes_values(s: &Session, plan: &TemporaryPlan, run: Run<'_>) -> bool {
+    let settings = &s.client.settings;
+    plan.takes_values
+        && run
+            .bound
+            .is_none_or(|b| b.refs.is_empty() && plan.gives_no_rows)
         && settings.select_limit.is_none()
         && (settings.utf8 || run.text.is_ascii())
 }
@@ -228,34 +213,8 @@ fn literal(value: Option<&[u8]>, column: &ResultColumn) -> Option<String> {
     })
 }
 
-async fn again(s: &mut Session, text: &[u8], run: Run<'_>) -> Done {
-    let other = PlannedText::new(s, run.catalog, text)?;
-    let run = Run { bound: None, ..run };
-    statement(s, other.in_place_of(run)).await
-}
-
-/// True for a query, and for an INSERT into a table that is on the session's connection alone.
-fn changes_no_other(s: &Session, run: Run<'_>) -> bool {
-    match &run.plan.statement {
-        Statement::Query => !run.plan.traits.locking,
-        Statement::Insert(Some(insert)) => {
-            let database = insert.table.database.as_deref();
-            let database = database.or(s.client.database.name()).unwrap_or_default();
-            run.catalog.table(database, &insert.table.name).is_none()
-        }
-        _ => false,
-    }
-}
-
 /// Copies what the statement reads of other tables to the session's connection, and runs it there.
-async fn on_connection(s: &mut Session, home: ShardId, run: Run<'_>) -> Done {
-    let query = match &run.plan.statement {
-        Statement::Insert(Some(insert)) => match insert.source {
-            InsertSource::Select(at) => run.text_from(at as usize),
-            _ => run.text,
-        },
-        _ => run.text,
-    };
+async fn on_connection(s: &mut Session, home: ShardId, query: &[u8], run: Run<'_>) -> Done {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);

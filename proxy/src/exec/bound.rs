@@ -167,5 +167,5 @@ pub(crate) fn statement_key(s: &Session, text: &[u8], database: Option<&Rc<str>>
     }
     // The definitions that a server gives differ.
     key.push(u8::from(s.client.class.extended_metadata));
-    s.worker.text_number(&key)
+    s.worker.texts.number(&key)
 }

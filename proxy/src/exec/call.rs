@@ -8,22 +8,21 @@ use catalog::ShardId;
 use errors::TransactionError;
 use router::Refusal;
 use router::routine::{called, may_end_transaction};
+use shard::ShardError;
 use sql::ident::quote_qualified;
-use sql::{LexMode, Lexed, Statement, Token};
+use sql::{LexMode, Lexed, Token};
 use std::collections::BTreeSet;
 
 /// Procedures that one may call, through others.
 const CALLED_MAX: usize = 100;
 
 /// Refuses a CALL or a compound statement that may end a transaction over several shards on one of them.
-pub(super) async fn check(
+pub(crate) async fn check(
     s: &mut Session,
     shard: ShardId,
-    statement: &Statement,
     (text, tokens): (&[u8], &[Token]),
 ) -> Result<(), Stop> {
-    let runs_code = matches!(statement, Statement::Call | Statement::Other);
-    if !runs_code || !s.branches.others_open(shard) {
+    if !s.branches.others_open(shard) {
         return Ok(());
     }
     if may_end_transaction(text, tokens) {
@@ -49,16 +48,13 @@ pub(super) async fn check(
             Some(conn) => conn,
             free => free.insert(worker.own_conn(&worker.catalog(), shard).await?),
         };
-        let shown = conn.run(&format!("SHOW CREATE PROCEDURE {routine}")).await;
-        // One that is not there is its server's error to give.
-        let Ok(answer) = shown else { continue };
-        let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-        let body = rows
-            .into_iter()
-            .next()
-            .and_then(|row| row.into_iter().nth(2));
-        let body = body.filter(|b| !b.is_empty());
-        let body = body.ok_or_else(|| ends(routine.clone()))?;
+        let body = match conn.procedure_definition(&routine).await {
+            Ok(body) if body.is_empty() => return Err(ends(routine)),
+            Ok(body) => body,
+            // One that is not there is its server's error to give.
+            Err(ShardError::Server { .. }) => continue,
+            Err(e) => return Err(e.into()),
+        };
         let lexed = Lexed::new(body.as_bytes(), LexMode::default(), worker.flavor.get());
         let lexed = lexed.map_err(Refusal::syntax)?;
         if may_end_transaction(body.as_bytes(), &lexed.tokens) {

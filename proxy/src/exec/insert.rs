@@ -1,15 +1,14 @@
 //! INSERT into sharded and reference tables: ids are drawn, rows are split by shard.
 
+use super::bound::statement_key;
 use super::one::{self, Answered};
 use super::relay::RelayOptions;
 use super::request::Request;
 use super::returning::{self, Returning};
 use super::write::{self, Duplicates, Write, now_text};
-use super::{Run, any_shard, session_values, stand_in, text_keys};
-use crate::exec::bound::statement_key;
+use super::{Run, any_shard, text_keys};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::Table;
-use errors::InsertError;
 use router::plan::insert::{PartSql, RowId};
 use router::{InsertPlan, RowIds};
 use std::rc::Rc;
@@ -19,13 +18,6 @@ const STEP_MAX: u64 = 65_535;
 
 /// Runs a planned INSERT or REPLACE.
 pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> Done {
-    match run.plan.traits.of_session() {
-        true => with_session_values(s, run).await,
-        false => rows(s, insert, run).await,
-    }
-}
-
-async fn rows(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> Done {
     let cx = run.route_context(s);
     insert.note_text_keys(&cx.args);
     if run.plan.text_keys.is_missing_any() {
@@ -161,13 +153,4 @@ fn request(s: &Session, run: Run<'_>, sql: PartSql) -> Request {
             bound.request_of(text, key, &params)
         }
     }
-}
-
-/// An INSERT by rows with USER() and the like: planned again with their values.
-async fn with_session_values(s: &mut Session, run: Run<'_>) -> Done {
-    let text = session_values::replace(s, run.text, &run.lexed.tokens);
-    if text == run.text {
-        return Err(InsertError::InsertSessionFunction.into());
-    }
-    stand_in::run(s, &text, run).await
 }

@@ -1,7 +1,8 @@
 //! LOCK TABLES and UNLOCK TABLES: each shard locks the tables that it has, in ascending order, so that two
 //! sessions never wait for each other's locks.
 
-use super::{Run, default_shard, one, transaction};
+use super::commit::commit_all;
+use super::{Run, default_shard, one};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, TableName};
 use sql::lock::{LockTables, LockedTable};
@@ -10,8 +11,8 @@ use wire::reply::OkPacket;
 
 /// Locks the tables; those of an earlier LOCK TABLES are unlocked first, and a transaction is committed, as a
 /// server does.
-pub(super) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Done {
-    transaction::commit_all(s).await?;
+pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Done {
+    commit_all(s).await?;
     unlock_all(s).await?;
     let mut parts: BTreeMap<ShardId, Vec<&LockedTable>> = BTreeMap::new();
     for table in &lock.tables {
@@ -52,10 +53,10 @@ fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<Shard
 }
 
 /// UNLOCK TABLES, wherever they are locked.
-pub(super) async fn unlock(s: &mut Session, run: Run<'_>) -> Done {
+pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> Done {
     if s.branches.locked().next().is_some() {
         // A server commits what the locks were held for.
-        transaction::commit_all(s).await?;
+        commit_all(s).await?;
     }
     unlock_all(s).await?;
     s.put_ok(OkPacket::default(), run.more);
@@ -64,19 +65,15 @@ pub(super) async fn unlock(s: &mut Session, run: Run<'_>) -> Done {
 
 /// Unlocks what LOCK TABLES locked, on all shards.
 pub(super) async fn unlock_all(s: &mut Session) -> Result<(), Stop> {
-    let locked: Vec<ShardId> = s.branches.locked().collect();
     let mut failed = None;
-    for shard in locked {
-        let done = one::ask(s, shard, "UNLOCK TABLES").await;
-        let branch = s.branches.get(shard);
-        match (done, branch) {
-            (Ok(_), Some(branch)) => branch.pins.locked_tables = false,
+    for branch in s.branches.iter_mut().filter(|b| b.pins.locked_tables) {
+        match async { branch.conn()?.unlock_tables().await }.await {
+            Ok(()) => branch.pins.locked_tables = false,
             // Its end unlocks them too.
-            (Err(e), Some(branch)) => {
+            Err(e) => {
                 branch.lease.discard();
                 failed = Some(e);
             }
-            _ => {}
         }
     }
     match failed {

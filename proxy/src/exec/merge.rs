@@ -10,12 +10,12 @@ mod rows;
 mod sort;
 mod stop;
 mod value;
-pub(crate) mod weights;
 
+use self::rows::{End, Merge};
+use super::bound::statement_key;
+use super::request::Request;
 use super::streams::{ServerConns, Streams};
 use super::{Run, one, write};
-use crate::exec::bound::statement_key;
-use crate::exec::request::Request;
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -25,7 +25,6 @@ use catalog::ShardId;
 use errors::{ReadError, TransactionError};
 use router::plan::insert::Param;
 use router::plan::merge::MergeRoute;
-use rows::Merge;
 use shard::{RowStream, ServerConn, StreamEnd};
 use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::rows::RowsEnd;
@@ -47,22 +46,6 @@ pub(super) enum Merged {
     NotThisTime,
 }
 
-/// Why it goes no further.
-enum End {
-    Stop(Stop),
-    Unfit,
-    /// Rows of one group show themselves differently: one server would choose by the order of its rows.
-    Ambiguous,
-    /// Texts are longer than what servers sort by, so that groups may come in parts.
-    Cut,
-}
-
-impl<E: Into<Stop>> From<E> for End {
-    fn from(e: E) -> Self {
-        End::Stop(e.into())
-    }
-}
-
 impl ServerConns for Branches {
     fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
         Ok(self.held(shard)?.conn()?)
@@ -77,7 +60,7 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         return Ok(Merged::NotThisTime);
     }
     let mut streams = send(s, route, run).await?;
-    let watch = lock_waits::watch(s);
+    let watch = s.watch_lock_waits();
     let (status, mark) = (s.status() | run.more, s.io.mark());
     let (merged, is_flushed) = {
         let mut merge = Merge::of(s, &mut streams, status);

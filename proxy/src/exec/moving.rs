@@ -5,10 +5,10 @@
 //! complete.
 
 use crate::exec;
+use crate::moving::{Moving, MovingTable};
 use crate::plans::CachedPlan;
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
-use crate::worker::moving::{Moving, MovingTable};
 use catalog::Catalog;
 use errors::{MetadataError, TransactionError};
 use sql::{Lexed, Statement};

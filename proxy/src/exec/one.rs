@@ -1,17 +1,15 @@
 //! A statement on one shard, on a connection leased for it: queued, relayed, learned from.
 
-use super::Run;
+use super::bound::statement_key;
+use super::cursor::{close_cursor, note_cursor};
 use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
 use super::request::Request;
-use super::{session_values, state_changed, user_variables};
-use crate::exec::bound::statement_key;
-use crate::exec::cursor::{close_cursor, note_cursor};
+use super::{Run, session_values, state_changed, user_variables};
 use crate::metrics::count;
-use crate::session::diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::transaction::Transaction;
 use crate::session::waiting::{Ending, spawn_kill, unless_ended};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::session::{Done, Outcome, Session, Stop, diagnostics};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{AvailabilityError, WriteError};
@@ -19,7 +17,6 @@ use router::plan::Pin;
 use router::{Plan, Traits};
 use shard::ShardError;
 use shard::conn::ServerAnswer;
-use sql::Statement;
 use std::time::Instant;
 use wire::caps::{CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS};
 use wire::framer::Expect;
@@ -46,7 +43,7 @@ pub(super) async fn run_request(
     let mut traits = run.plan.traits;
     (traits.session_values, traits.diagnostics) = (false, false);
     // LOAD DATA assigns what it lists.
-    let loads = matches!(run.plan.statement, Statement::Load(_)) && traits.reads_user_variables;
+    let loads = traits.loads && traits.reads_user_variables;
     let writes = std::mem::take(&mut traits.writes_user_variables) || loads;
     let assigned = writes && !traits.stored_code;
     if let Some(pin) = pin {
@@ -100,8 +97,7 @@ pub(super) async fn run_request(
 
 /// A client that did not offer to send files is never asked for one.
 pub(super) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), Stop> {
-    let asks = matches!(&run.plan.statement, Statement::Load(load) if load.local);
-    if !asks || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
+    if !run.plan.traits.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
         return Ok(());
     }
     Err(match s.worker.flavor.get().mariadb {
@@ -302,7 +298,7 @@ pub(crate) async fn relay_on(
     }
     // Who has sent parts to several shards watches over them together.
     let watch = match options.deadlock {
-        None => lock_waits::watch(s),
+        None => s.watch_lock_waits(),
         Some(_) => None,
     };
     if let Some(watch) = &watch {
@@ -462,13 +458,13 @@ async fn after_code(s: &mut Session, shard: ShardId, may_run: bool) -> Result<()
         conn.state_is_doubtful();
     }
     // A SET TRANSACTION inside is for the next transaction of the connection, whoever has that by then, and
-    // no server says that it is there. COMMIT ends it.
+    // no server says that it is there.
     let branch = s
         .branches
         .get(shard)
         .filter(|b| !b.open && !b.pins.locked_tables);
     if let Some(branch) = branch {
-        branch.conn()?.run("COMMIT").await?;
+        branch.conn()?.forget_next_transaction().await?;
     }
     Ok(())
 }

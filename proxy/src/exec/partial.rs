@@ -2,11 +2,12 @@
 //! statement adds them up and finishes them: COALESCE(SUM(x), 0) moves a row of each shard, not all rows.
 
 use super::gather::definition::columns_of;
-use super::gather::fill::{self, Selected};
+use super::gather::fill;
 use super::gather::scratch::{Scratch, copying};
+use super::gather::select::Selected;
 use super::merge::Merged;
+use super::request::Request;
 use super::{Run, write};
-use crate::exec::request::Request;
 use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;

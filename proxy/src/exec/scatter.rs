@@ -14,7 +14,7 @@ use wire::caps::SERVER_STATUS_IN_TRANS;
 /// Sends the statement to each shard and passes the rows on, one shard's after the other's.
 pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Done {
     send(s, shards, run).await?;
-    let watch = lock_waits::watch(s);
+    let watch = s.watch_lock_waits();
     let deadlock = watch.as_ref().map(lock_waits::Watch::gives_way);
     let mut outcome = Outcome {
         path: Path::Several,

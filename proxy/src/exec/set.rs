@@ -11,42 +11,16 @@ mod own;
 mod text;
 mod tracking;
 
-pub(super) use judged::refuse_unsafe;
-
-use super::{Run, session_values};
+use super::Run;
+use crate::session::allowed::keep;
 use crate::session::outcome::Conditions;
 use crate::session::{Done, Outcome, Session, Stop};
 use errors::SettingError;
-use sql::set::{Assignment, SetTarget, SetValueKind};
+use sql::set::{Assignment, SetTarget};
 use wire::reply::OkPacket;
 
-/// Bytes of all settings and user variables of one session.
-const SETTINGS_BYTES_MAX: usize = 1 << 20;
-
-/// Variables that the proxy cannot let a session change, and why.
-pub(super) const REFUSED: [(&str, &str); 9] = [
-    ("pseudo_thread_id", "it names a connection of the server"),
-    (
-        "pseudo_slave_mode",
-        "it changes what statements mean on one shard",
-    ),
-    (
-        "sql_log_bin",
-        "rows would be missing from the binary log of a shard",
-    ),
-    ("server_id", "it belongs to the server"),
-    ("gtid_seq_no", "it belongs to the server"),
-    ("gtid_domain_id", "it belongs to the server"),
-    (
-        "insert_id",
-        "ids of sharded tables come from the metadata service",
-    ),
-    ("skip_replication", "rows would be missing on replicas"),
-    ("proxy_user", "it belongs to the server"),
-];
-
 /// Runs a SET statement.
-pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Done {
+pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Done {
     let next = list.iter().find_map(|a| match &a.target {
         SetTarget::Transaction {
             session: false,
@@ -74,7 +48,6 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
         }
         None if from_several::is_it(s, list, run)? => from_several::run(s, list, run).await?,
         None => {
-            refuse_fixed(list)?;
             let on = autocommit::asked(s, list, run).await?;
             conditions = judged::run(s, list, run).await?;
             if let Some(on) = on {
@@ -120,19 +93,6 @@ fn variable_of(a: &Assignment) -> String {
     }
 }
 
-fn refuse_fixed(list: &[Assignment]) -> Result<(), Stop> {
-    for a in list {
-        let SetTarget::Session(name) = &a.target else {
-            continue;
-        };
-        if let Some((_, why)) = REFUSED.iter().find(|(n, _)| n == name) {
-            let variable = name.clone();
-            return Err(SettingError::FixedVariable { variable, why }.into());
-        }
-    }
-    Ok(())
-}
-
 /// SET TRANSACTION, for the next one.
 fn next_transaction(
     s: &mut Session,
@@ -147,33 +107,4 @@ fn next_transaction(
         read_only,
     });
     Ok(())
-}
-
-/// The session has these from here on, and every connection gets them with the next statement.
-pub(super) fn keep(s: &mut Session, pairs: &[(String, String)]) -> Result<(), Stop> {
-    let mut settings = (*s.client.settings.all).clone();
-    for (name, value) in pairs {
-        settings.set(name, value);
-    }
-    check_size(&settings)?;
-    s.client.settings.put(&s.worker, settings);
-    Ok(())
-}
-
-pub(super) fn check_size(settings: &shard::Settings) -> Result<(), Stop> {
-    if settings.bytes() > SETTINGS_BYTES_MAX {
-        let max_bytes = SETTINGS_BYTES_MAX;
-        return Err(SettingError::SettingsTooLarge { max_bytes }.into());
-    }
-    Ok(())
-}
-
-/// The text of a value as a server is to read it.
-fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, Stop> {
-    let value = run.text.get(a.value.clone()).unwrap_or_default();
-    if a.kind != SetValueKind::Expression || !run.plan.traits.of_session() {
-        return Ok(value.to_vec());
-    }
-    let lexed = text::lex(s, value)?;
-    Ok(session_values::replace(s, value, &lexed.tokens))
 }

@@ -7,9 +7,11 @@
 
 mod added;
 mod changed;
+mod changing;
 mod place;
 mod writer;
 
+use self::changing::{Changing, Told};
 use super::all_or_nothing::all_or_nothing;
 use super::gather::fill::{self, create_of, target_of};
 use super::gather::request;
@@ -22,37 +24,16 @@ use crate::session::outcome::Path;
 use crate::session::settings::is_on;
 use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
-use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use catalog::{Placement, ShardId, Table, TableName};
 use errors::WriteError;
 use router::plan::staged::{StageRoute, StagedEffect};
-use schema::target::{ROW, TargetShadow};
+use schema::target::ROW;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
-use sql::Statement;
 use sql::ident::quote_name;
-use std::sync::Arc;
 use wire::reply::OkPacket;
 
 /// Savepoint around the changes, where the client has a transaction open.
 const SAVEPOINT: &str = "__shardwright_stage";
-
-/// A table that changes, with its stand-in.
-struct Changing {
-    table: Arc<Table>,
-    target: TargetShadow,
-    /// Rows up to this number were copied.
-    copied: u64,
-}
-
-/// What the client is told.
-struct Told {
-    ok: OkPacket,
-    diagnostics: Diagnostics,
-    /// LAST_INSERT_ID(), if the statement changes it.
-    insert_id: Option<u64>,
-    bytes: usize,
-    /// With the rows that the client gets.
-    scratch: Option<Scratch>,
-}
 
 /// Runs the statement.
 pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
@@ -60,7 +41,7 @@ pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Do
     let told = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await?;
     if let Some(mut scratch) = told.scratch {
         // What went stands in the table alone: the same statement finds it again, and answers.
-        let mut outcome = super::gather::answer(s, &mut scratch, run).await?;
+        let mut outcome = super::gather::answer::answer(s, &mut scratch, run).await?;
         outcome.bytes += told.bytes;
         outcome.shards = route.copies.shards();
         scratch.close(&s.worker).await;
@@ -83,9 +64,9 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
     check_read_only(s, route).await?;
     let mut scratch = Scratch::open(s, route.copies.scratch, run.plan.traits).await?;
     let (bytes, changing) = stand_ins(s, &mut scratch, route, run).await?;
-    let (ok, diagnostics) = match run.plan.statement {
-        Statement::Load(_) => load(s, &mut scratch, run).await?,
-        _ => answer(s, &mut scratch, run).await?,
+    let (ok, diagnostics) = match run.plan.traits.loads {
+        true => load(s, &mut scratch, run).await?,
+        false => answer(s, &mut scratch, run).await?,
     };
     let set_by_expression = run.plan.traits.sets_last_insert_id && ok.last_insert_id != 0;
     let mut told = Told {
@@ -134,7 +115,7 @@ async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Stop
         let (shard, name) = (home(table, route.copies.scratch), quoted(&table.name));
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         let conn = acquired.await?.conn()?;
-        conn.run(&format!("DELETE FROM {name} WHERE 1 = 0")).await?;
+        conn.check_writable(&name).await?;
     }
     Ok(())
 }
@@ -209,13 +190,6 @@ async fn last_row(scratch: &mut Scratch, name: &TableName) -> Result<u64, Stop> 
     let (row, table) = (quote_name(ROW), quoted(name));
     let sql = format!("SELECT COALESCE(MAX({row}), 0) FROM {table}");
     Ok(scratch.conn()?.run(&sql).await?.number().unwrap_or(0))
-}
-
-/// Of a table that is the same on every shard, one counts.
-fn counted(catalog: &Catalog, table: &Table) -> Option<ShardId> {
-    let is_reference = table.placement == Placement::Reference;
-    let first = catalog.shards.keys().next().copied();
-    first.filter(|_| is_reference)
 }
 
 /// LOAD DATA LOCAL: the client's file goes to the server that has the stand-in.

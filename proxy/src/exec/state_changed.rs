@@ -1,11 +1,11 @@
 //! A statement changed its session by something that its text does not show: a procedure, a function or a
 //! trigger did. The session takes over what can be read, and keeps the connection for the rest.
 
-use super::read_back::system_variables;
-use super::set::refuse_unsafe;
+use crate::session::allowed::refuse_unsafe;
 use crate::session::{Session, Stop};
 use catalog::ShardId;
-use shard::{ServerConn, Settings, ShardError};
+use shard::Settings;
+use shard::verbs::read_back::system_variables;
 use wire::session_state::{StateEntry, entries};
 
 /// Read where a server does not name all that changed.
@@ -33,19 +33,6 @@ const NEVER_READ: [&str; 7] = [
     "timestamp",
 ];
 
-/// What `timestamp` was set to; `DEFAULT` where it goes on, so that two looks differ.
-async fn clock(conn: &mut ServerConn) -> Result<String, ShardError> {
-    let mut looks = Vec::new();
-    for _ in 0..2 {
-        let answer = conn.run("SELECT @@timestamp").await?;
-        let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-        looks.extend(rows.into_iter().flatten());
-    }
-    let stands = looks.first() == looks.last();
-    let set = looks.pop().filter(|_| stands);
-    Ok(set.unwrap_or_else(|| "DEFAULT".to_string()))
-}
-
 /// Takes over the system variables that the last statement on a shard's connection changed; `state` is what
 /// its OK packet says of them, if it had one. Where that is all that it may have changed, besides user
 /// variables, the connection is anybody's again; else it is the session's until it is closed.
@@ -57,7 +44,7 @@ pub(super) async fn absorb(s: &mut Session, shard: ShardId, state: &[u8]) -> Res
     // A function's change is named with the value from before: what counts is what is there now.
     let mut readings = system_variables(conn, &names).await?;
     if changed.iter().any(|n| n == CLOCK) {
-        readings.push((CLOCK.to_string(), clock(conn).await?));
+        readings.push((CLOCK.to_string(), conn.clock().await?));
     }
     let all_read = readings.len() == changed.len();
     let is_known = conn.changed_variables_alone().await? && all_read;

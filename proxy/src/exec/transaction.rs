@@ -14,7 +14,7 @@ use wire::reply::OkPacket;
 const SAVEPOINTS_MAX: usize = 1_000;
 
 /// Runs a statement of transaction control.
-pub(super) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> Done {
+pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> Done {
     let mut outcome = Outcome::nothing();
     match t {
         Statement::Begin {

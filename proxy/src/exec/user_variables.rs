@@ -2,18 +2,12 @@
 //! follow it to whatever connection comes next.
 
 use super::Run;
-use super::read_back::{Reading, user_variables};
+use crate::session::allowed::check_size;
 use crate::session::{Session, Stop};
 use catalog::ShardId;
+use shard::verbs::read_back::{VariableValue, user_variables};
 use shard::{ServerConn, ShardError};
 use sql::TokenKind;
-
-/// All that a connection has, on MariaDB.
-const NAMES: &str = "SELECT VARIABLE_NAME FROM information_schema.USER_VARIABLES";
-/// The same on MySQL.
-const NAMES_ON_MYSQL: &str = "SELECT VARIABLE_NAME FROM performance_schema.user_variables_by_thread \
-     WHERE THREAD_ID = (SELECT THREAD_ID FROM performance_schema.threads \
-     WHERE PROCESSLIST_ID = CONNECTION_ID())";
 
 /// The names of the user variables in a statement.
 pub(super) fn named(run: Run<'_>) -> Vec<String> {
@@ -51,7 +45,7 @@ pub(super) async fn take_from(
             session.set(name, value);
         }
     }
-    super::set::check_size(&session)?;
+    check_size(&session)?;
     conn.settings = s.worker.intern(there);
     s.client.settings.put(&s.worker, session);
     Ok(())
@@ -62,7 +56,7 @@ pub(super) async fn take_over_all(s: &mut Session, shard: ShardId) -> Result<(),
     let mariadb = s.worker.flavor.get().mariadb;
     let branch = s.branches.held(shard)?;
     let conn = branch.conn()?;
-    match all_names(conn, mariadb).await {
+    match conn.user_variable_names(mariadb).await {
         Ok(names) => {
             let readings = user_variables(conn, &names).await?;
             keep(s, shard, readings)
@@ -76,19 +70,9 @@ pub(super) async fn take_over_all(s: &mut Session, shard: ShardId) -> Result<(),
     }
 }
 
-async fn all_names(conn: &mut ServerConn, mariadb: bool) -> Result<Vec<String>, ShardError> {
-    let sql = if mariadb { NAMES } else { NAMES_ON_MYSQL };
-    let answer = conn.run(sql).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-    let names = rows.into_iter().filter_map(|r| r.into_iter().next());
-    let names = names.map(|n| sql::user_variable::one_spelling(&n));
-    // Those by which the proxies tell shards what to keep are not the client's.
-    Ok(names.filter(|n| !n.starts_with("shardwright_")).collect())
-}
-
 /// The session and the connection both have them from here on. More than a session may have stays where it
 /// is, with its connection.
-fn keep(s: &mut Session, shard: ShardId, readings: Vec<Reading>) -> Result<(), Stop> {
+fn keep(s: &mut Session, shard: ShardId, readings: Vec<VariableValue>) -> Result<(), Stop> {
     let (mut session, mut changed) = ((*s.client.settings.all).clone(), false);
     // A statement that uses none runs without them: what an earlier session left as NULL is no value then.
     let brought = s.branches.held(shard)?.conn()?.settings.clone();
@@ -101,7 +85,7 @@ fn keep(s: &mut Session, shard: ShardId, readings: Vec<Reading>) -> Result<(), S
         }
     }
     let branch = s.branches.held(shard)?;
-    if super::set::check_size(&session).is_err() {
+    if check_size(&session).is_err() {
         branch.pins.variables_apart = true;
         return Ok(());
     }

@@ -1,18 +1,18 @@
 //! Queries on tables of the database `shardwright`: what the proxies know becomes rows in the places of the
 //! tables, and a shard's server does the rest.
 
-mod columns;
-pub(super) mod listing;
+mod cell;
+pub(crate) mod columns;
 mod rows;
 
+use self::cell::{Cell, Rows};
+use self::columns::Columns;
 use super::Run;
 use super::stand_in::{Place, text_with};
 use crate::session::{Session, Stop};
-use columns::Columns;
 use errors::RightsError;
 use peers::Whose;
 use router::virtual_tables::{VirtualName, VirtualTable};
-use rows::{Cell, Rows};
 use sql::ident::{quote_name, quote_string};
 
 /// The query with the rows in the places of the tables.

@@ -203,7 +203,7 @@ async fn send(
 async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Stop> {
     let (sent, mut failed) = send(s, write, own).await?;
     let sent = &write.parts[..sent];
-    let watch = lock_waits::watch(s);
+    let watch = s.watch_lock_waits();
     let (mut answers, mut first_row) = (Vec::<ServerAnswer>::new(), None);
     for (shard, _) in sent {
         let branch = s.branches.held(*shard)?;

@@ -1,12 +1,11 @@
 //! The server connections of a session, at most one a shard, and the transaction over them.
 
+use super::branch::{Branch, Pins};
+use super::client_state::ClientState;
+use super::outcome::Outcome;
+use super::stop::{Stop, without_account};
+use super::transaction::Transaction;
 use crate::plans::MayChange;
-use crate::session::Stop;
-use crate::session::branch::{Branch, Pins};
-use crate::session::client_state::ClientState;
-use crate::session::outcome::Outcome;
-use crate::session::stop::without_account;
-use crate::session::transaction::Transaction;
 use crate::worker::Worker;
 use crate::worker::lock_waits::{self, Watch};
 use catalog::user::VIRTUAL_DATABASE;

@@ -1,14 +1,15 @@
 //! What a session knows of its client: who it is, its settings, its database, its prepared statements, and
 //! what its last statements left.
 
+use super::counters::Counters;
+use super::current_database::CurrentDatabase;
+use super::outcome::Last;
+use super::settings::SessionSettings;
+use super::statements::Statements;
+use super::stop::Stop;
+use super::turns::Turns;
+use crate::plans::CachedPlan;
 use crate::registry::SessionInfo;
-use crate::session::Stop;
-use crate::session::counters::Counters;
-use crate::session::current_database::CurrentDatabase;
-use crate::session::outcome::Last;
-use crate::session::settings::SessionSettings;
-use crate::session::statements::Statements;
-use crate::session::turns::Turns;
 use crate::statistics::recorder::Running;
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -72,6 +73,13 @@ pub(crate) struct ClientState {
 }
 
 impl ClientState {
+    /// Notes what the statement that runs turned out to be, or what it runs in its place.
+    pub(crate) fn runs(&mut self, plan: &CachedPlan) {
+        if let Some(running) = &mut self.running {
+            running.is(plan);
+        }
+    }
+
     /// As after a login: nothing is set, nothing prepared.
     pub(crate) fn reset(&mut self, worker: &Worker) {
         self.settings = SessionSettings::fresh(worker);

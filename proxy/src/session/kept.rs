@@ -1,9 +1,9 @@
 //! Mode `compensating`: what a statement changes beside the transaction's home is kept, so that it can be
 //! undone.
 
-use super::Stop;
 use super::branches::Branches;
 use super::client_state::ClientState;
+use super::stop::Stop;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::TransactionError;

@@ -3,9 +3,9 @@
 //! A client's statement is a text with a plan. Server statements are prepared by text on the
 //! connections that happen to run them, so ten thousand clients share a few of each.
 
+use super::current_database::CurrentDatabase;
+use super::stop::Stop;
 use crate::plans::CachedPlan;
-use crate::session::Stop;
-use crate::session::current_database::CurrentDatabase;
 use crate::worker::in_use::Using;
 use catalog::ShardId;
 use errors::PrepareError;

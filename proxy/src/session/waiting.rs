@@ -1,10 +1,10 @@
 //! Waiting that ends with the client and with KILL: for what no shard does (an answer of other proxies, a
 //! change of the catalog), and for statements that a server runs for the session.
 
+use super::client_io::ClientIo;
+use super::stop::Stop;
 use crate::metrics::count;
 use crate::registry::{Kill, SessionInfo};
-use crate::session::client_io::ClientIo;
-use crate::session::{Session, Stop};
 use crate::worker::Worker;
 use errors::SessionError;
 use pin_project_lite::pin_project;
@@ -17,8 +17,10 @@ use std::time::Duration;
 
 /// Between two KILLs of a statement that does not end.
 const KILL_AGAIN: Duration = Duration::from_millis(500);
-/// How long a COMMIT, or a part of a statement that writes several shards, may go on after KILL QUERY.
-const COMMIT_TIME: Duration = Duration::from_secs(2);
+
+fn grace(worker: &Worker) -> Duration {
+    Duration::from_millis(worker.shared.pool.kill_grace_ms)
+}
 
 pin_project! {
     /// Work that a session waits for, unless something ends the wait. It stands here once: as an argument of
@@ -48,13 +50,6 @@ impl<F: Future> Future for UnlessEnded<'_, F> {
             Kill::Query => SessionError::Interrupted.into(),
             _ => Stop::Gone,
         }))
-    }
-}
-
-impl Session {
-    /// Waits; ends with KILL and with the client's leaving. What was waited for is dropped then.
-    pub(crate) fn unless_ended<F: Future>(&mut self, work: F) -> UnlessEnded<'_, F> {
-        unless_ended(&self.worker, &self.io, &self.client.info, work)
     }
 }
 
@@ -89,7 +84,7 @@ pub(crate) async fn unless_gone<T>(
                 ends_with: EndsWith::Session,
                 ..unless_ended(worker, io, info, work)
             };
-            let more = tokio::time::timeout(COMMIT_TIME, more).await;
+            let more = tokio::time::timeout(grace(worker), more).await;
             more.unwrap_or(Err(Stop::Error(interrupted)))
         }
         done => done,
@@ -180,7 +175,7 @@ impl Ending {
         let mut work = pin!(work);
         match unless_ended(worker, io, info, work.as_mut()).await {
             Err(Stop::Error(interrupted)) => {
-                let ended = tokio::time::timeout(COMMIT_TIME, self.waits(io, info, work)).await;
+                let ended = tokio::time::timeout(grace(worker), self.waits(io, info, work)).await;
                 ended.map_err(|_| Stop::Error(interrupted))
             }
             done => done,

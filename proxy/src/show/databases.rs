@@ -1,11 +1,11 @@
 //! SHOW DATABASES: a shard answers, for the databases that the user may see. The database mysql is left out:
 //! most of it cannot be read here, and a dump of all databases would end there.
 
+use super::condition;
 use crate::exec::relay::RelayOptions;
 use crate::exec::request::Request;
 use crate::exec::{Run, one};
 use crate::session::{Done, Session};
-use crate::show::condition;
 use catalog::ShardId;
 use sql::cursor::Cursor;
 use sql::ident::quote_string;

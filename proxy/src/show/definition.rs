@@ -2,41 +2,29 @@
 //! So a dump can be restored into tables that are placed as the old ones were.
 
 use super::answer;
-use crate::exec::Run;
+use crate::exec::{Run, one};
 use crate::session::{Done, Session};
 use catalog::{ShardId, Table};
 use schema::written::clause_of;
-use sql::Statement;
-use sql::show::Show;
-use std::sync::Arc;
 use wire::resultset::ResultSet;
 
-/// The table, if the statement is SHOW CREATE TABLE of one that is placed by a rule, and not prepared.
-pub(crate) fn asked(s: &Session, run: Run<'_>) -> Option<Arc<Table>> {
-    let Statement::Show(Show::Table { table }) = &run.plan.statement else {
-        return None;
-    };
-    let second = run.lexed.tokens.get(1)?;
-    let is_create = run.text[second.range()].eq_ignore_ascii_case(b"CREATE");
-    // Letters in another character set are passed on as the shard sends them, without the rule.
+/// True if the rule can be added. Letters in another character set than UTF-8, and the answer to a prepared
+/// statement, are passed on as the shard sends them.
+fn takes_rule(s: &Session, run: Run<'_>) -> bool {
     let settings = &s.client.settings.all;
     let charset = settings
         .get("character_set_results")
         .map(|c| c.trim_matches('\''));
     let charset = charset.unwrap_or(settings.client_charset());
     let is_utf8 = charset.starts_with("utf8") || ["NULL", "binary"].contains(&charset);
-    if !is_create || run.bound.is_some() || !is_utf8 {
-        return None;
-    }
-    let database = table.database.as_deref().or(s.client.database.name())?;
-    let known = run.catalog.table(database, &table.name)?;
-    clause_of(run.catalog, known)
-        .is_some()
-        .then(|| known.clone())
+    is_utf8 && run.bound.is_none()
 }
 
 /// Asks the shard, on the session's own connection: a temporary table may have the name.
 pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run: Run<'_>) -> Done {
+    if !takes_rule(s, run) || clause_of(run.catalog, table).is_none() {
+        return one::run(s, shard, None, run).await;
+    }
     let acquired = s
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);

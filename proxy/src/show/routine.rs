@@ -11,24 +11,23 @@ use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Right, ShardId};
 use shard::ConnClass;
 use shard::account::AccountId;
-use sql::Statement;
-use sql::show::Show;
 
 /// True if the user may change what the routine's database has.
-fn may_see_body(s: &Session, run: Run<'_>) -> Result<bool, Stop> {
-    let Statement::Show(Show::Routine(database)) = &run.plan.statement else {
-        return Ok(false);
-    };
-    let database = database.as_deref().or(s.client.database.name());
+fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<bool, Stop> {
     let user = s.client.of_cluster(run.catalog)?;
     // Users of the configuration file may do everything.
     Ok(user.is_none_or(|u| database.is_some_and(|d| u.may(Right::Ddl, d))))
 }
 
 /// Runs the statement on the shard.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
+pub(crate) async fn run(
+    s: &mut Session,
+    shard: ShardId,
+    database: Option<&str>,
+    run: Run<'_>,
+) -> Done {
     let pool = s.worker.pool(shard)?;
-    let class = match may_see_body(s, run)? {
+    let class = match may_see_body(s, database, run)? {
         true => ConnClass {
             account: AccountId::OWN,
             ..s.client.class

@@ -1,11 +1,12 @@
 //! SHOW STATUS: the counters of all shards' servers added up, and those of the session.
 
-use crate::exec::{Run, default_shard, stand_in};
+use super::{answer_in_part, condition};
+use crate::exec::rows::instead;
+use crate::exec::{Run, default_shard};
 use crate::session::branch::Branch;
 use crate::session::counters::{CountedBy, Counters};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Session, Stop};
-use crate::show::{answer_in_part, condition};
 use catalog::ShardId;
 use futures_util::future::join_all;
 use shard::ShardError;
@@ -35,7 +36,7 @@ pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) 
         false => of_session(s, &mut all, &mut missing).await?,
     };
     if like.is_none() && !filter.is_empty() {
-        let done = stand_in::run(s, where_text(s, &all, &filter).as_bytes(), run).await;
+        let done = instead(s, where_text(s, &all, &filter).as_bytes(), run).await;
         leave_out(s, &readings).await?;
         return done;
     }

@@ -25,7 +25,7 @@ impl Traces {
     }
 
     /// The trace that a statement is a part of, if it is traced: its own, or its connection's.
-    pub(super) fn context(
+    pub(crate) fn context(
         &self,
         statement: &[u8],
         of_connection: Option<TraceContext>,
@@ -46,7 +46,7 @@ impl Traces {
     }
 
     /// Hands a statement over; too many at once are left out.
-    pub(super) fn put(&self, mut statement: TracedStatement) {
+    pub(crate) fn put(&self, mut statement: TracedStatement) {
         let Some(random) = txn::driver::random() else {
             return;
         };

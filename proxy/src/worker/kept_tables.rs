@@ -1,94 +1,38 @@
 //! Tables whose changes a shard keeps images of, as far as this worker knows.
 
-use super::Worker;
-use catalog::{Job, JobKind, ShardId, TableName};
-use shard::ShardError;
+use catalog::{ShardId, TableName};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::time::Instant;
-use txn::undo::driver::connect;
-use txn::undo::needed::relied_on;
-use txn::undo::setup::{Kept, keep_images, row_bytes};
 
 /// A shard that keeps images of a table.
 #[derive(Clone, Copy)]
-struct Ready {
-    shard: ShardId,
-    since: Instant,
+pub(super) struct Ready {
+    pub(super) shard: ShardId,
+    pub(super) since: Instant,
     /// Average length of a row, as the server estimates it.
-    row_bytes: u64,
+    pub(super) row_bytes: u64,
 }
 
 /// What was found ready under one epoch of the catalog. A change of structure ends the keeping of images
 /// before it begins, and begins with an epoch of its own.
 #[derive(Default)]
 pub(crate) struct KeptTables {
-    epoch: Cell<u64>,
-    ready: RefCell<HashMap<TableName, Vec<Ready>>>,
+    pub(super) epoch: Cell<u64>,
+    pub(super) ready: RefCell<HashMap<TableName, Vec<Ready>>>,
 }
 
 impl KeptTables {
-    fn find(&self, shard: ShardId, table: &TableName) -> Option<Ready> {
+    pub(super) fn find(&self, shard: ShardId, table: &TableName) -> Option<Ready> {
         let ready = self.ready.borrow();
         let shards = ready.get(table)?;
         shards.iter().find(|r| r.shard == shard).copied()
     }
 
-    fn put(&self, table: &TableName, found: Ready) {
+    pub(super) fn put(&self, table: &TableName, found: Ready) {
         let mut ready = self.ready.borrow_mut();
         let shards = ready.entry(table.clone()).or_default();
         shards.retain(|r| r.shard != found.shard);
         shards.push(found);
-    }
-}
-
-impl Worker {
-    /// Sees to it that a shard keeps images of what changes in a table from now on.
-    pub(crate) async fn keep_images(
-        &self,
-        shard: ShardId,
-        table: &TableName,
-    ) -> Result<Kept, ShardError> {
-        let (catalog, known) = (self.catalog(), &self.kept_tables);
-        if known.epoch.replace(catalog.epoch) != catalog.epoch {
-            known.ready.borrow_mut().clear();
-        }
-        let kept_for = self.shared.transactions.images_kept();
-        let found = known.find(shard, table);
-        if found.is_some_and(|r| r.since.elapsed() < relied_on(kept_for)) {
-            return Ok(Kept::Ready);
-        }
-        let is_it = |o: &TableName| {
-            o.database == table.database && (o.table.is_empty() || o.table == table.table)
-        };
-        let changes = |j: &Job| matches!(j.kind, JobKind::Ddl(_)) && j.objects.iter().any(is_it);
-        if catalog.jobs.values().any(changes) {
-            return Ok(Kept::Busy("its structure is being changed".into()));
-        }
-        let shards = self.shared.shards();
-        let Some(handle) = shards.get(catalog.shard_name(shard)) else {
-            return Ok(Kept::Missing);
-        };
-        let since = Instant::now();
-        let mut conn = connect(handle.strongest()).await?;
-        let kept = keep_images(&mut conn, table, kept_for).await?;
-        if kept == Kept::Ready && known.epoch.get() == catalog.epoch {
-            let row_bytes = row_bytes(&mut conn, table).await?;
-            known.put(
-                table,
-                Ready {
-                    shard,
-                    since,
-                    row_bytes,
-                },
-            );
-        }
-        Ok(kept)
-    }
-
-    /// Bytes that an image of a table's row takes, more or less.
-    pub(crate) fn image_bytes(&self, shard: ShardId, table: &TableName) -> u64 {
-        let found = self.kept_tables.find(shard, table);
-        found.map_or(0, |r| r.row_bytes)
     }
 }

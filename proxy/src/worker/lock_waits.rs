@@ -5,12 +5,10 @@
 //! A statement enters the list and leaves it, which is all that most ever do. Once one has run for
 //! `pool.deadlock_check_after_ms`, the proxy looks who waits for whom (`crate::deadlocks`).
 
-use crate::session::Session;
-use crate::session::branches::Branches;
 use catalog::ShardId;
 use peers::call::{BranchConnection, Contender};
 use shard::account::AccountId;
-use shard::{Login, ShardPool};
+use shard::{Lease, Login, ShardPool};
 use smallvec::SmallVec;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -72,15 +70,6 @@ pub(crate) struct Watch {
     gives_way: Rc<Cell<bool>>,
 }
 
-/// Watches the statement that a session runs, if its transaction has branches on several shards.
-pub(crate) fn watch(s: &mut Session) -> Option<Watch> {
-    let all = &s.worker.lock_waits;
-    if all.after.is_zero() || s.branches.iter().nth(1).is_none() || !s.branches.in_transaction() {
-        return None;
-    }
-    Some(all.watch(s.client.info.id, &mut s.branches))
-}
-
 /// True if the statement was ended to break a deadlock.
 pub(crate) async fn gave_way(watch: Option<Watch>) -> bool {
     match watch {
@@ -101,20 +90,23 @@ impl LockWaits {
         })
     }
 
-    /// Watches the statement that a session runs in several steps, with the branches that it has by now.
-    pub(crate) fn follow(self: &Rc<Self>, session: u32, branches: &mut Branches) {
-        let count = branches.iter().count();
-        let is_known = |w: &Watch| w.branches == count || w.gives_way.get();
-        if count > 1 && !self.after.is_zero() && !branches.watch.as_ref().is_some_and(is_known) {
-            branches.watch = Some(self.watch(session, branches));
-        }
+    /// False if deadlocks over several shards are left to the servers' time limits.
+    pub(crate) fn is_on(&self) -> bool {
+        !self.after.is_zero()
     }
 
-    fn watch(self: &Rc<Self>, session: u32, branches: &mut Branches) -> Watch {
-        let changed = branches.changed;
-        let held = branches.iter_mut().filter_map(|b| {
-            let (shard, pool) = (b.shard, b.lease.pool().clone());
-            let conn = b.conn().ok()?;
+    /// Watches a statement whose transaction has changed so many rows, over these connections.
+    pub(crate) fn watch<'l>(
+        self: &Rc<Self>,
+        session: u32,
+        changed: u64,
+        leases: impl Iterator<Item = (ShardId, &'l mut Lease)>,
+    ) -> Watch {
+        let mut branches = 0;
+        let held = leases.filter_map(|(shard, lease)| {
+            branches += 1;
+            let pool = lease.pool().clone();
+            let conn = lease.conn().ok()?;
             Some(Held {
                 shard,
                 pool,
@@ -140,7 +132,7 @@ impl LockWaits {
         Watch {
             all: self.clone(),
             number,
-            branches: branches.iter().count(),
+            branches,
             gives_way,
         }
     }
@@ -238,6 +230,11 @@ impl Watch {
             let _ = ending.await;
         }
         true
+    }
+
+    /// True if a statement with so many branches needs no other watch.
+    pub(crate) fn covers(&self, branches: usize) -> bool {
+        self.branches == branches || self.gives_way.get()
     }
 
     /// Set when the statement is ended.

@@ -1,7 +1,7 @@
 //! The pools of a worker: one for each instance that a statement has needed. Today that is the primary of its
 //! shard.
 
-use super::Worker;
+use super::{InstancePool, Worker};
 use crate::config::PoolConfig;
 use catalog::{Catalog, InstanceId, ShardId};
 use errors::AvailabilityError;
@@ -9,14 +9,6 @@ use shard::{ConnClass, PoolCounts, PoolLimits, ServerConn, ShardError, ShardPool
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
-
-/// The pool of an instance.
-#[derive(Clone)]
-pub(super) struct InstancePool {
-    /// The shard that the instance belongs to.
-    shard: ShardId,
-    pool: Rc<ShardPool>,
-}
 
 /// What one worker of `workers` may have.
 fn limits(config: &PoolConfig, workers: usize) -> PoolLimits {

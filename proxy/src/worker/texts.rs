@@ -1,6 +1,5 @@
 //! Texts that a worker knows: of prepared statements, and of SETs whose effect a shard has shown.
 
-use super::Worker;
 use shard::Settings;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -16,7 +15,7 @@ const DEFINITIONS_MAX: usize = 4_000;
 
 /// The texts.
 #[derive(Default)]
-pub(super) struct Texts {
+pub(crate) struct Texts {
     /// What settings are after a SET, by its text and what they were before.
     known_sets: RefCell<HashMap<Box<[u8]>, Vec<[Rc<Settings>; 2]>>>,
     numbers: RefCell<HashMap<Rc<[u8]>, u64>>,
@@ -26,7 +25,9 @@ pub(super) struct Texts {
 }
 
 impl Texts {
-    fn number(&self, key: &[u8]) -> u64 {
+    /// The number of a statement text (with database and settings folded in), for prepared statements
+    /// on server connections.
+    pub(crate) fn number(&self, key: &[u8]) -> u64 {
         if let Some(n) = self.numbers.borrow().get(key) {
             return *n;
         }
@@ -43,13 +44,11 @@ impl Texts {
         all.insert(key.into(), n);
         n
     }
-}
 
-impl Worker {
     /// What a session's settings are after a SET of literals, if a shard has shown it for the same settings
     /// before.
     pub(crate) fn known_set(&self, before: &Rc<Settings>, text: &[u8]) -> Option<Rc<Settings>> {
-        let all = self.known.known_sets.borrow();
+        let all = self.known_sets.borrow();
         let mut known = all.get(text)?.iter();
         let [_, after] = known.find(|[b, _]| Rc::ptr_eq(b, before))?;
         Some(after.clone())
@@ -57,35 +56,32 @@ impl Worker {
 
     /// Keeps what a shard has shown of a SET; both settings are interned.
     pub(crate) fn know_set(&self, before: Rc<Settings>, text: &[u8], after: Rc<Settings>) {
-        let mut all = self.known.known_sets.borrow_mut();
+        let mut all = self.known_sets.borrow_mut();
         if all.values().map(Vec::len).sum::<usize>() >= KNOWN_SETS_MAX {
             all.clear();
         }
         all.entry(text.into()).or_default().push([before, after]);
     }
 
-    /// The number of a statement text (with database and settings folded in), for prepared statements
-    /// on server connections.
-    pub(crate) fn text_number(&self, key: &[u8]) -> u64 {
-        self.known.number(key)
-    }
-
     /// What a shard said of a statement when it was prepared, under this epoch of the catalog.
     pub(crate) fn prepared_definitions(&self, epoch: u64, key: u64) -> Option<Rc<Prepared>> {
-        let all = self.known.definitions.borrow();
+        let all = self.definitions.borrow();
         let current = (all.0 == epoch).then_some(&all.1)?;
         current.get(&key).cloned()
     }
 
     /// Keeps what a shard said of a statement.
     pub(crate) fn keep_prepared_definitions(&self, epoch: u64, key: u64, prepared: &Prepared) {
-        let mut all = self.known.definitions.borrow_mut();
+        let mut all = self.definitions.borrow_mut();
         if all.0 != epoch || all.1.len() >= DEFINITIONS_MAX {
             *all = (epoch, HashMap::new());
         }
         all.1.insert(key, Rc::new(prepared.clone()));
     }
 }
+
+/// Variables and what a server takes their values for.
+pub(crate) type Assigned = Rc<[(String, String)]>;
 
 #[cfg(test)]
 mod tests {

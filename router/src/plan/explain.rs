@@ -38,7 +38,20 @@ pub fn explain(planned: &Planned, cx: &RouteContext<'_>) -> Lines {
             put(&mut out, "does", local.describe());
         }
         Plan::List(list) => listing(list, cx.catalog, &mut out),
-        Plan::Routine(shard) => {
+        Plan::Temporary(t) => {
+            refused(&t.refusal, &mut out);
+            put(
+                &mut out,
+                "unless",
+                format!("the session has a temporary table {}", t.table),
+            );
+        }
+        Plan::Definition(shard, _) => {
+            put(&mut out, "kind", "one shard");
+            put(&mut out, "shards", cx.catalog.shard_name(*shard));
+            put(&mut out, "rows", "the definition, with its sharding rule");
+        }
+        Plan::Routine(shard, _) => {
             put(&mut out, "kind", "one shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
         }

@@ -249,10 +249,18 @@ impl Forward {
         }
     }
 
+    /// True if one shard that is enough for it gets its text, and the proxy has nothing to do for it.
+    pub fn is_sent_unchanged(&self) -> bool {
+        let t = self.traits;
+        self.pin.is_none() && !(t.of_session() || t.runs_statements || t.loads || t.may_show_sizes)
+    }
+
     /// The sharded tables whose sizes it may show from information_schema.
     pub fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
         match &self.target {
-            Target::Schema(need) if self.access == Access::Read => need.sized(catalog, args),
+            Target::Schema(need) if self.access == Access::Read && self.traits.may_show_sizes => {
+                need.sized(catalog, args)
+            }
             _ => Vec::new(),
         }
     }

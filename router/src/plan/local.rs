@@ -1,6 +1,5 @@
 //! What the proxy does by itself: session state, transactions, and statements about other statements.
 
-use crate::Refusal;
 use crate::account_tables::AccountTable;
 use crate::plan::Plan;
 use crate::virtual_tables::{VirtualListing, VirtualName};
@@ -10,7 +9,7 @@ use sql::account::AccountStatement;
 use sql::diagnostics::GetDiagnostics;
 use sql::lock::LockTables;
 use sql::resolve::Resolve;
-use sql::set::{Assignment, Set};
+use sql::set::Assignment;
 use sql::shard_by::RuleStatement;
 use sql::show::{Diagnostics, Show};
 use sql::transaction::Transaction;
@@ -234,16 +233,6 @@ pub(super) fn virtual_listing(listing: VirtualListing) -> Plan {
 
 pub(super) fn lock_tables(lock: LockTables) -> Plan {
     plan(Local::LockTables(lock))
-}
-
-/// SET, where it is the session's own.
-pub(super) fn set(set: &Set) -> Result<Plan, Refusal> {
-    match set {
-        Set::Session(list) => Ok(plan(Local::Set(list.clone()))),
-        Set::Statement(at) => Ok(plan(Local::SetStatement(*at))),
-        Set::Global(list) if !list.is_empty() => Ok(plan(Local::SetGlobal(list.clone()))),
-        Set::Global(_) => Err(super::server::set_global()),
-    }
 }
 
 /// Statements that are local by their kind alone.

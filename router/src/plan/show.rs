@@ -27,7 +27,13 @@ impl Read<'_> {
                 let database = table.database.as_deref().or(self.ctx.database);
                 let database = database.ok_or_else(Refusal::no_database)?;
                 self.check_database(database, Some(&table.name))?;
-                self.ask(shard_of_table(self.ctx.catalog, database, &table.name)?)
+                let shard = shard_of_table(self.ctx.catalog, database, &table.name)?;
+                match self.ctx.catalog.table(database, &table.name) {
+                    Some(known) if self.is_behind_show(b"CREATE") => {
+                        Ok(Plan::Definition(shard, known.clone()))
+                    }
+                    _ => self.ask(shard),
+                }
             }
             Show::Database(database) => {
                 // Of what is open nowhere a server lists nothing.
@@ -43,7 +49,10 @@ impl Read<'_> {
             Show::Routine(database) => {
                 let database = database.as_deref().or(self.ctx.database);
                 let home = self.ctx.catalog.default_shard(database);
-                Ok(Plan::Routine(home.ok_or_else(no_shards)?))
+                Ok(Plan::Routine(
+                    home.ok_or_else(no_shards)?,
+                    database.map(str::to_string),
+                ))
             }
             Show::Databases => Ok(Plan::Databases(self.default_shard()?)),
             Show::OneServer(what) => Err(server::state_of_one(what)),

@@ -33,6 +33,11 @@ pub struct ServerAnswer {
 }
 
 impl ServerConn {
+    /// Runs a query with a short answer; gives its rows as texts.
+    pub(crate) async fn rows_of(&mut self, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
+        self.run(sql).await?.text_rows().map_err(|e| self.broken(e))
+    }
+
     /// Sends the queue and reads a whole answer for the proxy itself, to a statement that may take as long as
     /// it likes; the wait ends when the instance counts as down.
     pub async fn own_answer(&mut self, expect: Expect) -> Result<ServerAnswer, ShardError> {

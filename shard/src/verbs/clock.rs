@@ -1,8 +1,17 @@
 //! The server's clock as statements see it: several shards of one statement are given the same time.
 
 use crate::conn::{Effect, Section, ServerConn};
+use crate::error::ShardError;
 
 impl ServerConn {
+    /// What `timestamp` was set to; `DEFAULT` where it goes on, so that two looks differ.
+    pub async fn clock(&mut self) -> Result<String, ShardError> {
+        let first = self.rows_of("SELECT @@timestamp").await?;
+        let stands = first == self.rows_of("SELECT @@timestamp").await?;
+        let set = first.into_iter().flatten().next().filter(|_| stands);
+        Ok(set.unwrap_or_else(|| "DEFAULT".to_string()))
+    }
+
     /// Plans that NOW() is this time, in seconds since 1970, until a session wants the connection anew.
     pub fn plan_clock(&mut self, time: &str) {
         let sql = format!("SET timestamp = {time}");

@@ -1,9 +1,31 @@
-//! Where a server writes what temporary tables hold.
+//! Temporary tables, and where a server writes what they hold.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 
 impl ServerConn {
+    /// Makes a temporary table: its quoted name, and what follows that in CREATE TABLE.
+    pub async fn create_temporary_table(
+        &mut self,
+        name: &str,
+        definition: &str,
+    ) -> Result<(), ShardError> {
+        self.run(&format!("CREATE TEMPORARY TABLE {name} {definition}"))
+            .await?;
+        self.state_is_known();
+        Ok(())
+    }
+
+    /// Drops temporary tables by their quoted names. They are all that has changed of the session.
+    pub async fn drop_temporary_tables(&mut self, names: &[String]) -> Result<(), ShardError> {
+        if !names.is_empty() {
+            self.run(&format!("DROP TEMPORARY TABLE {}", names.join(", ")))
+                .await?;
+        }
+        self.state_is_known();
+        Ok(())
+    }
+
     /// True if the binary log gets statements on temporary tables: it does unless it has rows only.
     pub async fn logs_temporary_tables(&mut self) -> Result<bool, ShardError> {
         let sql = "SELECT @@log_bin AND @@binlog_format <> 'ROW'";

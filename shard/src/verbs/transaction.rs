@@ -83,6 +83,18 @@ impl NextTransaction {
 }
 
 impl ServerConn {
+    /// Ends what SET TRANSACTION has said of the next transaction; none must be open.
+    pub async fn forget_next_transaction(&mut self) -> Result<(), ShardError> {
+        self.run_own("COMMIT").await.map(drop)
+    }
+
+    /// The server's error if a table, by its quoted name, may not be changed now: in a READ ONLY transaction.
+    pub async fn check_writable(&mut self, table: &str) -> Result<(), ShardError> {
+        self.run(&format!("DELETE FROM {table} WHERE 1 = 0"))
+            .await
+            .map(drop)
+    }
+
     /// Plans the beginning of a transaction: what it is like, that it begins, and its savepoints so far.
     /// Without `begin` the next statement is a transaction of its own.
     pub fn plan_transaction(

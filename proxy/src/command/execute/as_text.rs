@@ -1,8 +1,10 @@
 //! Executions of statements that no server prepares: their values become literals in the text.
 
-use super::Bound;
+use crate::command::malformed::malformed_execute;
+use crate::exec::bound::Bound;
 use crate::exec::{self, Run};
 use crate::session::{Done, Session, Stop};
+use crate::statement;
 use errors::PrepareError;
 use router::{Local, Plan, Refusal};
 use sql::ddl::Ddl;
@@ -48,7 +50,7 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &Bound<'_>) -> Don
         plan: &plan,
         ..run
     };
-    Box::pin(exec::statement(s, with_values)).await
+    Box::pin(statement::run(s, with_values)).await
 }
 
 fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> {
@@ -57,9 +59,7 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
         Stop::from(PrepareError::WrongArguments { detail })
     };
     let param = bound.params.get(n).ok_or_else(missing)?;
-    let value = param
-        .value(bound.values)
-        .map_err(super::malformed_execute)?;
+    let value = param.value(bound.values).map_err(malformed_execute)?;
     let Some(value) = value else {
         let long = bound.long.iter().find(|(i, _)| usize::from(*i) == n);
         return Ok(quoted(&long.ok_or_else(missing)?.1, mode));

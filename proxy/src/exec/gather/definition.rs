@@ -52,13 +52,7 @@ pub(crate) async fn of_query(
         conn.plan_session(&client.settings.all, database);
         let columns = columns_of(conn, read).await?.map_err(Stop::Server)?;
         scratch.create(name, &[], &create).await?;
-        let (database, table) = (quote_name(&name.database), quote_name(&name.table));
-        let conn = scratch.conn()?;
-        let show = format!("SHOW CREATE TABLE {database}.{table}");
-        let rows = conn.run(&show).await?.text_rows();
-        let rows = rows.map_err(|e| conn.broken(e))?;
-        let create = rows.into_iter().next().and_then(|r| r.into_iter().nth(1));
-        let create = schema::with_backticks(create.unwrap_or_default());
+        let create = fill::create_of(scratch.conn()?, name).await?;
         let definition = create.find('(').map_or("", |at| &create[at..]);
         let names: Vec<String> = columns.iter().map(|c| quote_name(&c.name)).collect();
         Ok((definition.to_string(), names.join(", ")))

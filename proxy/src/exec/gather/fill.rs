@@ -2,7 +2,8 @@
 
 use super::in_order::InOrder;
 use super::reduce;
-use super::scratch::Scratch;
+use super::scratch::{Scratch, quoted};
+use super::select::{Selected, start};
 use super::source::Sources;
 use crate::exec::bound::Bound;
 use crate::exec::streams::{ServerConns, Streams};
@@ -10,7 +11,7 @@ use crate::session::Stop;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::{ShardId, TableName};
+use catalog::TableName;
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
 use router::plan::gather::schedule::{FetchStep, Schedule};
@@ -18,10 +19,8 @@ use router::plan::gather::{Copied, GatherRoute, GatherTable};
 use router::plan::staged::{Staged, StagedEffect};
 use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetShadow, TargetUse, target};
-use shard::{Batch, RowStream, ServerConn, StreamEnd};
+use shard::{Batch, ServerConn, StreamEnd};
 use sql::Flavor;
-use sql::ident::quote_name;
-use wire::command::execute::ParamList;
 
 /// ER_BAD_FIELD_ERROR.
 const UNKNOWN_COLUMN: u16 = 1054;
@@ -188,11 +187,9 @@ pub(in crate::exec) async fn create_of(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<String, Stop> {
-    let (db, table) = (quote_name(&name.database), quote_name(&name.table));
-    let answer = conn.run(&format!("SHOW CREATE TABLE {db}.{table}")).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-    let create = rows.into_iter().next().and_then(|r| r.into_iter().nth(1));
-    Ok(schema::with_backticks(create.unwrap_or_default()))
+    Ok(schema::with_backticks(
+        conn.table_definition(&quoted(name)).await?,
+    ))
 }
 
 /// The stand-in of a table that is only read, as a shard defines it.
@@ -209,38 +206,8 @@ async fn shadow_of(
         let shadow = shadow((&create, flavor), of, keeps, shows);
         return shadow.map_err(|why| no_stand_in(name, why));
     }
-    let (db, view) = (quote_name(&name.database), quote_name(&name.table));
-    let answer = conn
-        .run(&format!("SHOW FULL COLUMNS FROM {db}.{view}"))
-        .await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn.column_definitions(&quoted(name)).await?;
     Ok(shadow_of_view(&rows, &name.database, &name.table, keeps))
-}
-
-/// Sends a SELECT with these of the statement's parameters.
-pub(in crate::exec) async fn start(
-    conn: &mut ServerConn,
-    select: &[u8],
-    (numbers, bound): (&[u16], Option<&Bound<'_>>),
-) -> Result<RowStream, Stop> {
-    let (mut params, mut long) = (ParamList::default(), Vec::new());
-    for n in numbers {
-        if let Some(bound) = bound {
-            bound.copy_param(*n, &mut params, &mut long);
-        }
-    }
-    Ok(RowStream::select(conn, select, (&params, &long)).await?)
-}
-
-/// What shards are asked for a table that is there.
-pub(in crate::exec) struct Selected<'q> {
-    pub shards: &'q [ShardId],
-    pub select: &'q [u8],
-    pub params: &'q [u16],
-    /// Places of the columns that each shard sorts by, and that rows are merged by; none for any order.
-    pub order: &'q [usize],
-    /// NOW() in it, for all of them.
-    pub time: Option<&'q str>,
 }
 
 /// Fills a table with what shards select, under the session's settings; gives the bytes, and the number of

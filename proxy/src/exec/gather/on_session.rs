@@ -1,5 +1,6 @@
 //! A gather on the session's own connection, where its temporary tables or its named locks are.
 
+use super::answer::answer;
 use super::fill;
 use super::scratch::{Scratch, keep_out_of_the_log};
 use crate::exec::Run;
@@ -54,7 +55,7 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
     // Who ends it in the middle ends the connection with it.
     let filled = unless_ended(worker, &s.io, &client.info, filling).await?;
     let done = match filled {
-        Ok(_) => super::answer(s, &mut scratch, run).await,
+        Ok(_) => answer(s, &mut scratch, run).await,
         Err(stop) => Err(stop),
     };
     if let Some(branch) = scratch.give_back(&s.worker).await {

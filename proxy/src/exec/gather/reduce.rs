@@ -1,8 +1,8 @@
 //! What servers are asked so that fewer rows are copied: how many rows a read would give, and which values a
 //! copy has.
 
-use super::fill::{Selected, start};
 use super::scratch::{Scratch, copying, quoted};
+use super::select::{Selected, start};
 use super::source::Sources;
 use crate::exec::bound::Bound;
 use crate::session::Stop;

@@ -235,8 +235,7 @@ impl Scratch {
             };
             if self.tables.iter().any(|t| t.name == name) {
                 // Of a statement before this one.
-                let drop = format!("DROP TEMPORARY TABLE {}", quoted(&name));
-                self.conn()?.run(&drop).await?;
+                self.conn()?.drop_temporary_tables(&[quoted(&name)]).await?;
                 self.tables.retain(|t| t.name != name);
             }
             let (copy, of) = (quoted(&name), quoted(of));
@@ -316,13 +315,7 @@ impl Scratch {
         conn.plan_session(&settings, None);
         // What was prepared on them means nothing on the real ones.
         conn.forget_prepared();
-        if !names.is_empty() {
-            let sql = format!("DROP TEMPORARY TABLE {}", names.join(", "));
-            conn.run(&sql).await?;
-        }
-        // All that changed were those tables.
-        conn.state_is_known();
-        Ok(())
+        conn.drop_temporary_tables(&names).await
     }
 }
 

@@ -128,7 +128,8 @@ impl<'s> Sources<'s> {
                 }
             };
             let (session, database) = (self.client.info.id, self.database());
-            self.worker.lock_waits.follow(session, self.branches);
+            self.branches
+                .follow_lock_waits(&self.worker.lock_waits, session);
             let conn = self.branches.held(shard)?.conn()?;
             conn.plan_session(&self.settings, database);
             // What is written from copies is values, whatever the statement says.

@@ -2,11 +2,12 @@
 
 use super::decimal::Decimal;
 use super::group::Column;
-use super::value::{Pad, Reader, Value};
+use super::value::{Reader, Value};
 use crate::session::Stop;
 use crate::worker::Worker;
 use router::analyze::comparison::Comparison;
 use router::plan::merge::{ColumnAt, Combine, Comparator, MergeRoute, SortKey};
+use shard::verbs::collation::Pad;
 use std::collections::HashMap;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
@@ -92,7 +93,7 @@ async fn pads(worker: &Worker, route: &MergeRoute) -> Result<Option<HashMap<Stri
         let (Comparison::Text(collation), Some(shard)) = (by, route.shards.first()) else {
             continue;
         };
-        match worker.pads.of(worker, *shard, collation).await? {
+        match worker.pad_of(*shard, collation).await? {
             Some(pad) => out.insert(collation.clone(), pad),
             None => return Ok(None),
         };

@@ -1,6 +1,5 @@
 //! The rows of several streams in one order, groups put together, sent to the client.
 
-use super::End;
 use super::fit::Fit;
 use super::group::{Column, Group};
 use super::sort::{Sorted, compare};
@@ -347,5 +346,21 @@ impl<'s> Merge<'s> {
     async fn flush(&mut self) -> Result<(), End> {
         self.is_flushed = true;
         Ok(self.io.flush().await.map_err(|_| Stop::Gone)?)
+    }
+}
+
+/// Why it goes no further.
+pub(super) enum End {
+    Stop(Stop),
+    Unfit,
+    /// Rows of one group show themselves differently: one server would choose by the order of its rows.
+    Ambiguous,
+    /// Texts are longer than what servers sort by, so that groups may come in parts.
+    Cut,
+}
+
+impl<E: Into<Stop>> From<E> for End {
+    fn from(e: E) -> Self {
+        End::Stop(e.into())
     }
 }

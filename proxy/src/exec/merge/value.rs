@@ -2,8 +2,8 @@
 
 use super::decimal::Decimal;
 use router::analyze::comparison::Comparison;
+use shard::verbs::collation::Pad;
 use std::cmp::Ordering;
-use std::rc::Rc;
 use wire::Malformed;
 use wire::cells::RowShape;
 use wire::column::{ResultColumn, column_type as t};
@@ -22,15 +22,6 @@ pub(super) enum Value {
     Double(f64),
     Decimal(Decimal),
     Bytes(Vec<u8>),
-}
-
-/// How the weights of a collation go on behind their last character.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Pad {
-    /// The shorter one is smaller.
-    None,
-    /// As if spaces followed, whose weight this is.
-    Spaces(Rc<[u8]>),
 }
 
 /// How the bytes of a cell are read.

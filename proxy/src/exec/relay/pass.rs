@@ -1,7 +1,7 @@
 //! What of a shard's answer goes to the client as it is, and what is changed on its way.
 
 use super::names::names;
-use super::{Part, RelayEnd, RelayOptions};
+use super::options::{Part, RelayEnd, RelayOptions};
 use crate::session::client_io::ClientIo;
 use crate::session::err_packet;
 use errors::TransactionError;

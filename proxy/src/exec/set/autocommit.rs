@@ -1,7 +1,9 @@
 //! SET autocommit: the proxy's own, because all branches of a transaction end together.
 
-use super::{keep, on_server, text::ServerText, value_text};
+use super::on_server;
+use super::text::{ServerText, value_text};
 use crate::exec::{Run, transaction};
+use crate::session::allowed::keep;
 use crate::session::{Session, Stop};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 
@@ -56,9 +58,9 @@ async fn judged(
     })?;
     // The connection goes on as it was.
     let before = s.client.settings.all.get(STAND_IN).unwrap_or("DEFAULT");
-    let back = format!("SET SESSION {STAND_IN} = {before}");
+    let back = format!("{STAND_IN} = {before}");
     let conn = s.branches.held(done.shard)?.conn()?;
-    conn.run(&back).await?;
+    conn.set_session(&back).await?;
     conn.state_is_known();
     Ok(done.system.first().is_some_and(|(_, value)| value == "1"))
 }

@@ -3,7 +3,7 @@
 use super::on_server::shard_for;
 use super::text::ServerText;
 use crate::exec::planned_text::PlannedText;
-use crate::exec::{Run, statement};
+use crate::exec::{Run, rows};
 use crate::session::{Session, Stop};
 use router::traits::is_word;
 use sql::ident::quote_name;
@@ -46,7 +46,7 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> R
     // is queued.
     s.io.flush().await.map_err(|_| Stop::Gone)?;
     let mark = s.io.mark();
-    let done = Box::pin(statement(s, inner)).await;
+    let done = Box::pin(rows::run(s, inner)).await;
     s.io.rewind(mark);
     match done?.error {
         Some(err) => Err(Stop::Server(*err)),

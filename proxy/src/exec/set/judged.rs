@@ -1,15 +1,15 @@
 //! A SET whose effect is what the server says it is.
 
-use super::text::{ServerText, is_proxys};
-use super::{characteristics, check_size, on_server, tracking, value_text};
+use super::text::{ServerText, is_proxys, value_text};
+use super::{characteristics, on_server, tracking};
 use crate::exec::Run;
-use crate::exec::read_back::is_nothing;
+use crate::session::allowed::{check_size, refuse_unsafe};
 use crate::session::outcome::Conditions;
 use crate::session::{Session, Stop};
-use errors::SettingError;
 use shard::Settings;
+use shard::verbs::read_back::is_nothing;
+use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget, SetValueKind};
-use sql::{LexMode, ident::quote_name};
 
 /// Longer texts are not remembered with their effect.
 const KNOWN_TEXT_BYTES_MAX: usize = 256;
@@ -45,7 +45,7 @@ pub(super) async fn run(
             && !is_of_database(&asked.text)
             && asked.text.len() <= KNOWN_TEXT_BYTES_MAX
             && before.bytes() <= KNOWN_SETTINGS_BYTES_MAX;
-        if constant && let Some(after) = s.worker.known_set(&before, &asked.text) {
+        if constant && let Some(after) = s.worker.texts.known_set(&before, &asked.text) {
             settings = Some((*after).clone());
         } else {
             let done = on_server::run(s, &asked, run).await?;
@@ -56,7 +56,7 @@ pub(super) async fn run(
             }
             if constant && quiet && !sets_insert_id(&asked) {
                 let after = s.worker.intern(after.clone());
-                s.worker.know_set(before, &asked.text, after);
+                s.worker.texts.know_set(before, &asked.text, after);
             }
             settings = Some(after);
         }
@@ -114,36 +114,6 @@ async fn adopt(
     Ok(after)
 }
 
-/// Under some settings a statement's text cannot be read here as the server reads it.
-pub(in crate::exec) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
-    let charset = settings.client_charset().to_ascii_lowercase();
-    if !wire::charset::is_ascii_safe(&charset) {
-        return Err(SettingError::CharacterSet { name: charset }.into());
-    }
-    let mode = settings.get("sql_mode").unwrap_or_default();
-    if LexMode::has_bracket_quotes(mode.trim_matches('\'')) {
-        return Err(SettingError::BracketQuotes.into());
-    }
-    if mode.to_ascii_uppercase().contains("EMPTY_STRING_IS_NULL") {
-        return Err(SettingError::EmptyIsNull.into());
-    }
-    // They keep texts on a connection, which other sessions have later.
-    let traces = |v: &str| v.contains("enabled=on");
-    let is_traced = settings.get("optimizer_trace").is_some_and(traces);
-    if is_traced || settings.get("profiling") == Some("1") {
-        return Err(SettingError::KeepsTexts.into());
-    }
-    // The proxy ends transactions itself.
-    let ends = settings.get("completion_type").unwrap_or("'NO_CHAIN'");
-    if !["0", "'NO_CHAIN'"].contains(&ends) {
-        return Err(SettingError::CompletionType.into());
-    }
-    match settings.get("sql_auto_is_null") {
-        Some("1") => Err(SettingError::AutoIsNull.into()),
-        _ => Ok(()),
-    }
-}
-
 /// The literal that a bare word stands for.
 fn literal_of(value: &str) -> String {
     match value.to_ascii_lowercase().as_str() {
@@ -178,9 +148,7 @@ async fn proxys_value(s: &mut Session, a: &Assignment, run: Run<'_>) -> Result<S
     };
     let done = on_server::run(s, &asked, run).await?;
     let conn = s.branches.held(done.shard)?.conn()?;
-    conn.run(&format!("SET @{} = NULL", quote_name(SCRATCH)))
-        .await?;
-    conn.state_is_known();
+    conn.clear_user_variable(SCRATCH).await?;
     let read = done.user.into_iter().next().map(|(_, literal)| literal);
     let value = read.filter(|literal| !is_nothing(literal));
     Ok(value.unwrap_or_else(|| "NULL".to_string()))

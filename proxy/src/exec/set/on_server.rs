@@ -1,7 +1,6 @@
 //! A SET on a server connection, and what the variables are afterwards.
 
 use super::text::{ServerText, lex};
-use crate::exec::read_back::{Reading, system_variables, user_variables};
 use crate::exec::{Run, any_shard, default_shard, state_changed, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::waiting::Ending;
@@ -9,6 +8,7 @@ use crate::session::{Session, Stop};
 use catalog::ShardId;
 use errors::SettingError;
 use router::{Operator, Plan, Planned, RouteContext, SessionFacts};
+use shard::verbs::read_back::{VariableValue, system_variables, user_variables};
 use shard::{ServerConn, ShardError};
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
@@ -18,9 +18,9 @@ pub(super) struct Done {
     /// Where it ran.
     pub shard: ShardId,
     /// System variables as they are now.
-    pub system: Vec<Reading>,
+    pub system: Vec<VariableValue>,
     /// User variables as they are now.
-    pub user: Vec<Reading>,
+    pub user: Vec<VariableValue>,
     /// Its warnings.
     pub warnings: Diagnostics,
     /// What the server says of changes of the session.
@@ -141,6 +141,7 @@ pub(super) fn shard_for(s: &Session, asked: &ServerText) -> Result<Option<ShardI
             args,
             session: SessionFacts::default(),
         })?,
+        Plan::Temporary(t) => return Err(t.refusal.clone().into()),
         Plan::Refuse(r) => return Err(r.clone().into()),
         _ => Operator::Any,
     };

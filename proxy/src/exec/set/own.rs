@@ -1,6 +1,6 @@
 //! SET of the proxy's own variables, which no server knows.
 
-use super::Run;
+use crate::exec::Run;
 use crate::session::{Session, Stop};
 use errors::{SettingError, TransactionError};
 use sql::set::{Assignment, SetTarget, SetValueKind};

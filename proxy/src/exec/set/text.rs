@@ -1,7 +1,6 @@
 //! The SET that a server is given, and which variables it changes.
 
-use super::value_text;
-use crate::exec::Run;
+use crate::exec::{Run, session_values};
 use crate::session::{Session, Stop};
 use errors::SettingError;
 use router::Refusal;
@@ -164,4 +163,14 @@ impl ServerText {
         let name = |t: &sql::Token| sql::user_variable::user_variable_name(value.get(t.range())?);
         self.user.extend(assigned.filter_map(|(t, _)| name(t)));
     }
+}
+
+/// The text of a value as a server is to read it.
+pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, Stop> {
+    let value = run.text.get(a.value.clone()).unwrap_or_default();
+    if a.kind != SetValueKind::Expression || !run.plan.traits.of_session() {
+        return Ok(value.to_vec());
+    }
+    let lexed = lex(s, value)?;
+    Ok(session_values::replace(s, value, &lexed.tokens))
 }

@@ -1,10 +1,10 @@
 //! Rows that an INSERT or REPLACE added to the stand-in are inserted on their shards.
 
+use super::changing::{Changing, Told, counted};
 use super::place::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Statement, Sum, Writer};
-use super::{Changing, Told, quoted};
-use crate::exec::gather::fill::start;
-use crate::exec::gather::scratch::Scratch;
+use crate::exec::gather::scratch::{Scratch, quoted};
+use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::exec::write::{Duplicates, now_text};
 use crate::exec::{Run, insert};
@@ -53,7 +53,7 @@ pub(super) async fn write(
         sources = sources.with_client_settings();
         scratch.conn()?.plan_session(&settings, None);
     }
-    let counted = super::counted(run.catalog, &one.table);
+    let counted = counted(run.catalog, &one.table);
     let options = Options {
         counted,
         duplicates: match added.ignore {
@@ -77,7 +77,7 @@ pub(super) async fn write(
     };
     let sums = unless_ended(worker, &s.io, &client.info, work).await??;
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
-    let is_load = matches!(run.plan.statement, sql::Statement::Load(_));
+    let is_load = run.plan.traits.loads;
     for sum in sums {
         tell(told, sum, ids.as_ref(), (counts_itself, is_load));
     }

@@ -1,21 +1,19 @@
 //! Rows that an UPDATE or DELETE changed on the copies are changed on their shards.
 
+use super::changing::{Changing, counted};
 use super::place::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Statement, Writer};
-use super::{Changing, quoted};
 use crate::exec::Run;
-use crate::exec::gather::fill::start;
-use crate::exec::gather::scratch::Scratch;
+use crate::exec::gather::scratch::{Scratch, quoted};
+use crate::exec::gather::select::start;
 use crate::exec::gather::source::Sources;
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
-use catalog::SameName;
-use catalog::{Catalog, Table, TableName};
+use catalog::{Catalog, SameName, Table, TableName};
 use errors::WriteError;
 use router::plan::gather::as_bytes::AsBytes;
 use schema::target::{ROW, TargetShadow};
-use shard::Batch;
-use shard::StreamEnd;
+use shard::{Batch, StreamEnd};
 use sql::ident::quote_name;
 
 /// Kinds of statements, as the writer has them.
@@ -182,7 +180,7 @@ pub(super) async fn write(
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let sources = Sources::new(worker, client, branches, (1, false)).writing();
     let options = Options {
-        counted: super::counted(run.catalog, &one.table),
+        counted: counted(run.catalog, &one.table),
         ..Default::default()
     };
     let statements = statements(&one.table, &one.target);

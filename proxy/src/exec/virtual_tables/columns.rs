@@ -5,7 +5,7 @@ use router::virtual_tables::VirtualTable;
 
 /// What values of a column are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Text,
     Number,
     Moment,
@@ -13,7 +13,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// As a server describes such a column.
-    pub(super) fn described(self) -> &'static str {
+    pub(crate) fn described(self) -> &'static str {
         match self {
             Text => "longtext",
             Number => "bigint(20) unsigned",
@@ -22,7 +22,7 @@ impl Kind {
     }
 
     /// No value, of this type.
-    pub(super) fn null(self) -> &'static str {
+    pub(crate) fn null(self) -> &'static str {
         match self {
             Text => "CAST(NULL AS CHAR)",
             Number => "CAST(NULL AS UNSIGNED)",
@@ -32,7 +32,7 @@ impl Kind {
 }
 
 /// Names and kinds, in their order.
-pub(super) type Columns = &'static [(&'static str, Kind)];
+pub(crate) type Columns = &'static [(&'static str, Kind)];
 
 const DIGESTS: Columns = &[
     ("digest", Text),
@@ -160,7 +160,7 @@ const TRAFFIC_RULES: Columns = &[
 ];
 
 /// The columns of a table.
-pub(super) fn of(table: VirtualTable) -> Columns {
+pub(crate) fn of(table: VirtualTable) -> Columns {
     match table {
         VirtualTable::Digests => DIGESTS,
         VirtualTable::SlowLog => SLOW_LOG,

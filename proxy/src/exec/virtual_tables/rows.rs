@@ -3,6 +3,7 @@
 mod cluster;
 mod statements;
 
+use super::cell::{ROWS_MAX, Rows};
 use crate::session::{Session, Stop};
 use catalog::Catalog;
 use peers::Whose;
@@ -10,46 +11,6 @@ use peers::call::{CountersAsked, DigestsAsked, PartitionsAsked, SessionsAsked, S
 use router::virtual_tables::VirtualTable;
 use stats::{DigestOrder, merge_partitions};
 use txn::unfinished::{self, Servers};
-
-/// Digests, slow statements and changes of one query: all of them become text for a server.
-const ROWS_MAX: usize = 1_000;
-
-/// A value.
-#[derive(Debug, Clone)]
-pub(super) enum Cell {
-    Text(String),
-    Number(u64),
-    /// Milliseconds since 1970.
-    Moment(u64),
-    Null,
-}
-
-impl From<&str> for Cell {
-    fn from(text: &str) -> Cell {
-        Cell::Text(text.to_string())
-    }
-}
-
-impl From<String> for Cell {
-    fn from(text: String) -> Cell {
-        Cell::Text(text)
-    }
-}
-
-impl From<u64> for Cell {
-    fn from(n: u64) -> Cell {
-        Cell::Number(n)
-    }
-}
-
-impl<T: Into<Cell>> From<Option<T>> for Cell {
-    fn from(value: Option<T>) -> Cell {
-        value.map_or(Cell::Null, Into::into)
-    }
-}
-
-/// Values in the order of the table's columns.
-pub(super) type Rows = Vec<Vec<Cell>>;
 
 /// The rows of a table, from all proxies where it is about them.
 pub(super) async fn of(

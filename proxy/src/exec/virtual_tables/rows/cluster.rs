@@ -1,6 +1,6 @@
 //! The cluster: its shards and servers, where rows are, what is on its way, and who changed what.
 
-use super::{Cell, ROWS_MAX, Rows};
+use crate::exec::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use crate::session::Session;
 use catalog::{Catalog, Placement, Role};
 use peers::call::{Counters, POOL_STATES};

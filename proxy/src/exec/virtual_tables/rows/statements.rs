@@ -1,6 +1,6 @@
 //! What statements and sessions do, from all proxies.
 
-use super::{Cell, ROWS_MAX, Rows};
+use crate::exec::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use peers::call::SessionView;
 use peers::{Asked, Heard, Whose};
 use stats::{DigestOrder, DigestSums, DigestView, ShardTime, SlowStatement};

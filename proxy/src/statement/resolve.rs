@@ -1,6 +1,6 @@
 //! RESOLVE TRANSACTION: a person ends what no server can decide.
 
-use super::Run;
+use crate::exec::Run;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Outcome, Session};
 use crate::show::transactions::gid;

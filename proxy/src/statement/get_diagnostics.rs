@@ -1,10 +1,10 @@
 //! GET DIAGNOSTICS: what the last statement left, into user variables of the session.
 
-use super::read_back::{hex_of, is_nothing};
-use super::{Run, set};
-use crate::session::{Done, Outcome, Session, Stop};
+use crate::exec::Run;
+use crate::session::{Done, Outcome, Session, Stop, allowed};
 use crate::show;
 use errors::{ReadError, sqlstate_of};
+use shard::verbs::read_back::{hex_of, is_nothing};
 use sql::diagnostics::{ConditionItem, ConditionNumber, GetDiagnostics, StatementItem};
 use wire::reply::OkPacket;
 
@@ -17,12 +17,12 @@ pub(super) async fn run(s: &mut Session, asked: &GetDiagnostics, run: Run<'_>) -
                 .iter()
                 .map(|(name, item)| (variable(name), fact(s, *item)));
             let values: Vec<_> = values.collect();
-            set::keep(s, &values)?;
+            allowed::keep(s, &values)?;
         }
         GetDiagnostics::Condition(number, items) => {
             show::diagnostics::fetch_again(s).await?;
             match values_of(s, number, items)? {
-                Some(values) => set::keep(s, &values)?,
+                Some(values) => allowed::keep(s, &values)?,
                 None => {
                     s.client.last.diagnostics.no_such_condition();
                     warnings = 1;

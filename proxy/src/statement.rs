@@ -1,20 +1,46 @@
-//! Statements that the proxy does by itself.
+//! The life of a planned statement: it is admitted, and its plan is matched, once.
+//!
+//! Rows are `exec`'s, structure is `ddl`'s, listings are `show`'s. This folder has the statements that are
+//! about other statements.
 
-use super::{
-    Run, account_tables, dynamic, explain, get_diagnostics, lock_tables, resolve, set,
-    set_statement, stand_in, transaction, virtual_tables,
-};
+mod dynamic;
+mod explain;
+mod get_diagnostics;
+mod resolve;
+mod set_statement;
+
+use crate::exec::admission::admitted;
+use crate::exec::kill::kill;
+use crate::exec::{Run, lock_tables, rows, set, transaction};
 use crate::session::{Done, Outcome, Session};
 use crate::{ddl, show};
-use router::Local;
+use router::{Local, Plan};
 use wire::reply::OkPacket;
 
-/// Runs one.
-pub(super) async fn run(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
-    match local {
-        Local::Transaction(t) => transaction::run(s, t, run).await,
-        // Boxed: a COMMIT must not carry what the others need.
-        _ => Box::pin(other(s, local, run)).await,
+/// Runs a planned statement.
+pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> Done {
+    admitted(s, run, carry_out).await
+}
+
+async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
+    match &run.plan.plan {
+        Plan::Forward(_) | Plan::Insert(_) | Plan::Temporary(_) | Plan::Refuse(_) => {
+            rows::carry_out(s, run).await
+        }
+        Plan::Local(plan) => match &**plan {
+            // By itself: a COMMIT must not carry what the others need.
+            Local::Transaction(t) => Box::pin(transaction::run(s, t, run)).await,
+            other => Box::pin(local(s, other, run)).await,
+        },
+        Plan::List(list) => Box::pin(show::list::run(s, list, run)).await,
+        Plan::Databases(shard) => Box::pin(show::databases::run(s, *shard, run)).await,
+        Plan::Definition(shard, table) => {
+            Box::pin(show::definition::run(s, (*shard, table), run)).await
+        }
+        Plan::Routine(shard, database) => {
+            Box::pin(show::routine::run(s, *shard, database.as_deref(), run)).await
+        }
+        Plan::Ddl(d) => Box::pin(ddl::statement::run(s, &d.ddl, run)).await,
     }
 }
 
@@ -28,7 +54,8 @@ async fn flush(s: &mut Session, run: Run<'_>) -> Done {
     Ok(Outcome::nothing())
 }
 
-async fn other(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
+/// What the proxy does by itself.
+async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
     match local {
         Local::Comment => {
             s.put_ok(OkPacket::default(), run.more);
@@ -38,7 +65,7 @@ async fn other(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
         Local::Transaction(t) => transaction::run(s, t, run).await,
         Local::Set(list) => set::run(s, list, run).await,
         Local::SetGlobal(list) => ddl::globals::run(s, list, run).await,
-        Local::SetStatement(at) => set_statement::run(s, *at, run).await,
+        Local::SetStatement(at) => set_statement::run(s, *at, run, self::run).await,
         Local::ExplainOnShard(at) => explain::run(s, *at, run).await,
         Local::Use(database) => {
             s.use_database(database)?;
@@ -46,26 +73,21 @@ async fn other(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
             Ok(Outcome::nothing())
         }
         Local::Kill { query, id } => {
-            super::kill::kill(s, *id, *query).await?;
+            kill(s, *id, *query).await?;
             s.put_ok(OkPacket::default(), run.more);
             Ok(Outcome::nothing())
         }
-        Local::AccountTables(names) => {
-            let text = account_tables::text(s, names, run);
-            stand_in::run(s, &text, run).await
-        }
-        Local::VirtualTables(names) => {
-            let text = virtual_tables::text(s, names, run).await?;
-            stand_in::run(s, &text, run).await
-        }
-        Local::VirtualListing(listing) => virtual_tables::listing::run(s, listing, run).await,
+        Local::AccountTables(_) | Local::VirtualTables(_) => rows::carry_out(s, run).await,
+        Local::VirtualListing(listing) => show::virtual_tables::run(s, listing, run).await,
         Local::LockTables(lock) => lock_tables::lock(s, lock, run).await,
         Local::UnlockTables => lock_tables::unlock(s, run).await,
         Local::Account(statement) => ddl::account::run(s, statement, run).await,
-        Local::Rule(rule) => ddl::rule(s, rule, run).await,
+        Local::Rule(rule) => ddl::rule::run(s, rule, run).await,
         Local::Prepare(text) => dynamic::prepare(s, text.as_deref(), run).await,
         Local::ExecutePrepared => dynamic::execute_prepared(s, run).await,
-        Local::ExecuteImmediate(text) => dynamic::execute_immediate(s, text.as_deref(), run).await,
+        Local::ExecuteImmediate(text) => {
+            dynamic::execute_immediate(s, text.as_deref(), run, self::run).await
+        }
         Local::Resolve(resolve) => resolve::run(s, resolve, run).await,
         Local::ExplainShard(at) => show::plan::run(s, *at, run),
         Local::ShowShards => Ok(show::answer(s, &show::shards::rows(s), run)),

@@ -1,55 +1,18 @@
 //! What is said of one statement: its plan, and its record in the slow log and in a trace.
 
-use super::recorder::{Running, digest_text_of, micros};
-use crate::exec::Run;
-use crate::session::Session;
+use super::Session;
+use crate::statistics::recorder::{Running, digest_text_of, micros};
 use catalog::ShardId;
-use router::plan::explain::explain;
 use shard::ShardCall;
-use sql::Lexed;
-use sql::digest::digest_text;
 use stats::trace::TraceContext;
-use stats::{Measured, SHOWN_BYTES_MAX, ShardTime, SlowStatement, TracedStatement, shown};
+use stats::{Measured, ShardTime, SlowStatement, TracedStatement};
 use std::cmp::Reverse;
 use std::time::Duration;
 
-/// Lines of a plan that have text of the statement in them, by how their names begin.
-const WITH_VALUES: [&str; 2] = ["sql", "copies"];
-/// The line that says why a statement has no plan; behind its number it can have values in it.
-const WITH_REASON: &str = "error";
-/// Lines of a plan that are kept; an INSERT can have two for each shard.
-const PLAN_LINES_MAX: usize = 32;
 /// Shards whose times a slow statement keeps.
 const SLOW_CALLS_MAX: usize = 16;
 
 impl Session {
-    /// The plan as EXPLAIN SHARD has it, without values.
-    pub(super) fn plan_lines(&self, run: Run<'_>) -> Vec<(String, String)> {
-        let mode = self.client.settings.mode;
-        let lines = explain(run.plan, &run.route_context(self));
-        let lines = lines.into_iter().take(PLAN_LINES_MAX);
-        let masked = |(item, value): (String, String)| {
-            if item == WITH_REASON {
-                let number = value.split(':').next().unwrap_or_default();
-                return (item, number.to_string());
-            }
-            if !WITH_VALUES.iter().any(|w| item.starts_with(w)) {
-                return (item, value);
-            }
-            // Only the beginning is shown in any case.
-            let mut end = value.len().min(SHOWN_BYTES_MAX * 2);
-            while !value.is_char_boundary(end) {
-                end -= 1;
-            }
-            let text = &value.as_bytes()[..end];
-            let mut lexed = Lexed::default();
-            // What was cut off may end in the middle of a value, which is no token then.
-            let _ = lexed.read(text, mode, self.worker.flavor.get());
-            (item, shown(digest_text(text, &lexed.tokens)))
-        };
-        lines.map(masked).collect()
-    }
-
     /// What the shards did, those first that were waited for the longest.
     fn shard_times(&self, running: &Running, calls: &[ShardCall]) -> Vec<ShardTime> {
         let catalog = self.worker.catalog();

@@ -2,8 +2,8 @@
 //! what it is sent, with its shard's name in a last column. Where the statement's values lead to one shard,
 //! that one answers as always.
 
-use super::planned_text::PlannedText;
-use super::{Run, any_shard, one};
+use crate::exec::planned_text::PlannedText;
+use crate::exec::{Run, any_shard, one};
 use crate::session::waiting::Ending;
 use crate::session::{Done, Session, Stop};
 use crate::show;
@@ -33,6 +33,7 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     s.client.authorize(run.catalog, &inner.plan.privileges)?;
     let (routed, tables) = match &inner.plan.plan {
         Plan::Forward(f) => (Some(f.route(&inner.route_context(s))?), &f.tables[..]),
+        Plan::Temporary(t) => return Err(t.refusal.clone().into()),
         Plan::Refuse(r) => return Err(r.clone().into()),
         _ => (None, &[][..]),
     };

@@ -1,6 +1,7 @@
 //! Dynamic SQL: PREPARE and EXECUTE IMMEDIATE as statements.
 
-use super::{Run, call, check_conditions, default_shard, moving, one, plan, statement};
+use crate::exec::admission::{CarryOut, check_conditions};
+use crate::exec::{Run, call, default_shard, moving, one, plan};
 use crate::plans::CachedPlan;
 use crate::session::branch::Branch;
 use crate::session::statements::PreparedText;
@@ -121,10 +122,12 @@ fn home_of(
 ) -> Result<Option<ShardId>, Stop> {
     match &planned.plan {
         Plan::Refuse(r) => Err(r.clone().into()),
+        Plan::Temporary(t) => Err(t.refusal.clone().into()),
+        Plan::Definition(shard, _) => Ok(Some(*shard)),
         Plan::Insert(_) => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.home)),
         Plan::Databases(shard) if !s.client.user.is_of_cluster() => Ok(Some(*shard)),
-        Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(_) => {
+        Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => {
             Err(PrepareError::PrepareOfProxy.into())
         }
         Plan::Forward(f) => Ok(match &f.target {
@@ -206,7 +209,9 @@ async fn still_there(
             known.epoch = catalog.epoch;
         }
     }
-    call::check(s, shard, &plan.statement, (text, &lexed.tokens)).await?;
+    if plan.traits.runs_statements {
+        call::check(s, shard, (text, &lexed.tokens)).await?;
+    }
     let using = run.uses_catalog(s);
     Ok(Some((using, plan)))
 }
@@ -246,6 +251,7 @@ pub(super) async fn execute_immediate(
     s: &mut Session,
     literal: Option<&str>,
     run: Run<'_>,
+    statement: impl CarryOut,
 ) -> Done {
     let inner = text_of(s, literal, run).await?;
     let text = inner.as_bytes();

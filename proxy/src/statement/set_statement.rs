@@ -1,74 +1,39 @@
 //! SET STATEMENT variable = value FOR statement. Drivers write it for timeouts and row limits.
 
-use super::planned_text::PlannedText;
-use super::read_back::system_variables;
-use super::set::{REFUSED, refuse_unsafe};
-use super::{Run, any_shard, check_conditions, one, statement};
+use crate::exec::admission::{CarryOut, check_conditions};
+use crate::exec::planned_text::PlannedText;
+use crate::exec::{Run, any_shard, one};
+use crate::session::allowed::refuse_unsafe;
 use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
-use errors::{PrepareError, SettingError};
+use crate::worker::texts::Assigned;
+use errors::PrepareError;
 use router::{Local, Operator, Plan};
 use shard::ShardError;
-use sql::ident::name_of;
+use shard::verbs::read_back::system_variables;
 use sql::set::{Assignment, SetTarget};
-use sql::{Lexed, Op, Statement, TokenKind};
-use std::rc::Rc;
+use sql::{Lexed, Op, TokenKind};
 
-/// What text means must be the same here and there.
-const CHANGE_READING: [&str; 3] = ["sql_mode", "character_set_client", "collation_connection"];
-/// They would stay on a connection that others use, or end transactions past the proxy.
-const KEPT_BY_CONNECTIONS: [&str; 4] = [
-    "optimizer_trace",
-    "profiling",
-    "completion_type",
-    "sql_auto_is_null",
-];
 /// Heads whose values a worker remembers.
 const KNOWN_MAX: usize = 256;
 
-/// Variables and what a server takes their values for.
-pub(crate) type Assigned = Rc<[(String, String)]>;
-
 /// Runs the statement behind token `at`: sent with its head where one shard has it, else the session has the
 /// variables for as long as it runs.
-pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
-    let only = |only: &'static str| PrepareError::SetStatement { only };
-    let names: Vec<String> = names(run, at).collect();
-    let is = |name: &str| names.iter().any(|n| n.eq_ignore_ascii_case(name));
-    if CHANGE_READING.iter().any(|name| is(name)) {
-        return Err(only("variables that do not change how a statement is read").into());
-    }
-    if KEPT_BY_CONNECTIONS.iter().any(|name| is(name)) {
-        return Err(only("variables that concern the statement alone").into());
-    }
-    if let Some((name, why)) = REFUSED.iter().find(|(name, _)| is(name)) {
-        let variable = name.to_string();
-        return Err(SettingError::FixedVariable { variable, why }.into());
-    }
-    if !s.worker.flavor.get().mariadb {
-        return Err(only("MariaDB servers").into());
-    }
-    let mut head = run.lexed.tokens.iter().take(at);
-    if head.any(|t| t.kind == TokenKind::Param) {
-        return Err(only("variables with constant values").into());
-    }
+pub(super) async fn run(
+    s: &mut Session,
+    at: usize,
+    run: Run<'_>,
+    statement: impl CarryOut,
+) -> Done {
     let behind = PlannedText::new(s, run.catalog, run.text_from(at))?;
     let inner = behind.in_place_of(run);
     let plan = inner.plan;
-    if let Plan::Refuse(r) = &plan.plan {
-        return Err(r.clone().into());
-    }
-    let is_known = matches!(
-        plan.statement,
-        Statement::Query | Statement::Update | Statement::Delete | Statement::Insert(_)
-    );
     match &plan.plan {
-        _ if !is_known => Err(only("SELECT, INSERT, UPDATE and DELETE").into()),
-        Plan::Forward(f) if !plan.traits.of_session() => {
+        Plan::Forward(f) if f.is_sent_unchanged() => {
             let shard = match f.route(&inner.route_context(s)) {
                 Ok(Operator::One(shard)) => shard,
                 Ok(Operator::Any) => any_shard(&s.branches, run.catalog, s.client.info.id),
-                _ => return with_variables(s, at, (run, inner)).await,
+                _ => return with_variables(s, at, (run, inner), statement).await,
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
             check_conditions(&s.worker, plan)?;
@@ -83,12 +48,17 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
             }
             Ok(done)
         }
-        _ => with_variables(s, at, (run, inner)).await,
+        _ => with_variables(s, at, (run, inner), statement).await,
     }
 }
 
 /// Runs the statement while the session has the variables: whatever shards it needs have them too.
-async fn with_variables(s: &mut Session, at: usize, (run, inner): (Run<'_>, Run<'_>)) -> Done {
+async fn with_variables(
+    s: &mut Session,
+    at: usize,
+    (run, inner): (Run<'_>, Run<'_>),
+    statement: impl CarryOut,
+) -> Done {
     let text = head(run, at);
     let known = s.worker.statement_variables.borrow().get(text).cloned();
     let assigned = match known {
@@ -140,8 +110,8 @@ async fn ask(s: &mut Session, head: &[u8], run: Run<'_>) -> Result<Assigned, Sto
         let conn = lease.conn()?;
         conn.plan_session(all, database);
         // Not together with SET, which accepts subqueries and other variables.
-        conn.run(&format!("SET STATEMENT {text} FOR DO 1")).await?;
-        let values = match conn.run(&format!("SET SESSION {text}")).await {
+        conn.check_statement_variables(&text).await?;
+        let values = match conn.set_session(&text).await {
             Ok(_) => system_variables(conn, &names).await,
             Err(e) => Err(e),
         };
@@ -189,10 +159,4 @@ fn is_constant(lexed: &Lexed) -> bool {
         )
     };
     !lexed.tokens.iter().any(|t| varies(t.kind))
-}
-
-/// Names between SET STATEMENT and its statement, variables among them.
-fn names(run: Run<'_>, at: usize) -> impl Iterator<Item = String> {
-    let head = run.lexed.tokens.iter().take(at);
-    head.filter_map(move |t| name_of(run.text, *t))
 }

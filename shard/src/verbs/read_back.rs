@@ -1,6 +1,6 @@
 //! Variables as the server has them, as literals that give them again on any connection.
 
-use shard::{ServerConn, ShardError, TextRow};
+use crate::{ServerConn, ShardError, TextRow};
 use sql::ident::quote_name;
 use wire::charset::charset_of;
 use wire::column::{ResultColumn, column_type as t};
@@ -9,13 +9,13 @@ use wire::column::{ResultColumn, column_type as t};
 const UNSIGNED: u16 = 32;
 
 /// A variable and the literal of its value; user variables begin with @.
-pub(super) type Reading = (String, String);
+pub type VariableValue = (String, String);
 
 /// Reads session variables by their names.
-pub(super) async fn system_variables(
+pub async fn system_variables(
     conn: &mut ServerConn,
     names: &[String],
-) -> Result<Vec<Reading>, ShardError> {
+) -> Result<Vec<VariableValue>, ShardError> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
@@ -30,10 +30,10 @@ pub(super) async fn system_variables(
 }
 
 /// Reads user variables by their names (without @).
-pub(super) async fn user_variables(
+pub async fn user_variables(
     conn: &mut ServerConn,
     names: &[String],
-) -> Result<Vec<Reading>, ShardError> {
+) -> Result<Vec<VariableValue>, ShardError> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
@@ -77,7 +77,7 @@ fn is_number(kind: u8) -> bool {
 }
 
 /// True for the literal of a user variable that has no value, of whatever type.
-pub(super) fn is_nothing(literal: &str) -> bool {
+pub fn is_nothing(literal: &str) -> bool {
     ["NULL", "CAST(NULL ", "CONVERT(NULL "]
         .iter()
         .any(|n| literal.starts_with(n))
@@ -90,7 +90,8 @@ fn is_plain(text: &[u8]) -> bool {
 }
 
 /// Two digits a byte.
-pub(super) fn hex_of(bytes: &[u8]) -> String {
+/// Two digits a byte.
+pub fn hex_of(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 

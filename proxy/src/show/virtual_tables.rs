@@ -1,16 +1,17 @@
 //! SHOW TABLES, SHOW COLUMNS and DESCRIBE in the database `shardwright`; a shard's server does the filtering.
 
-use super::{Run, columns};
-use crate::exec::stand_in;
+use super::condition;
+use crate::exec::Run;
+use crate::exec::rows::instead;
+use crate::exec::virtual_tables::columns;
 use crate::session::{Done, Session};
-use crate::show::condition;
 use catalog::user::VIRTUAL_DATABASE;
 use router::virtual_tables::{VirtualListing, VirtualTable};
 use sql::cursor::Cursor;
 use sql::ident::quote_string;
 
 /// Lists the tables, or the columns of one.
-pub(in crate::exec) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>) -> Done {
+pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>) -> Done {
     let (rows, filtered) = match listing.columns_of {
         None => (
             tables(listing.full),
@@ -31,7 +32,7 @@ pub(in crate::exec) async fn run(s: &mut Session, listing: &VirtualListing, run:
     };
     let rows = rows.join(" UNION ALL ");
     let text = format!("SELECT * FROM ({rows}) AS listed WHERE TRUE{condition}");
-    stand_in::run(s, text.as_bytes(), run).await
+    instead(s, text.as_bytes(), run).await
 }
 
 fn tables(full: bool) -> Vec<String> {

@@ -1,0 +1,147 @@
+//! The way of a statement that changes structure: to one connection, or to a job.
+
+use super::{Change, answer, from_query, maintain, routine, temporary, turn, under_locks};
+use crate::exec::{self, Run, default_shard, one, transaction};
+use crate::session::turns::Turns;
+use crate::session::{Done, Outcome, Session, Stop};
+use catalog::{Placement, ShardId, Table};
+use errors::DdlError;
+use router::Plan;
+use router::names::{Common, named};
+use router::plan::Pin;
+use sql::ddl::{CreateTable, Ddl};
+use sql::splice::Splices;
+use tokio::time::Instant;
+use wire::reply::OkPacket;
+
+/// Runs a DDL statement, when no other session works on its objects.
+pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
+    let until = Instant::now() + turn::patience(s);
+    s.client.turns = Turns::default();
+    let mut done = in_turn(s, ddl, run).await;
+    while done.is_err()
+        && let Some(met) = s.client.turns.met.take()
+    {
+        Box::pin(turn::wait(s, &met, until)).await?;
+        let catalog = s.worker.catalog();
+        let (plan, lexed) = exec::plan_again(&s.worker, &s.client, &catalog, run.text, run.lexed);
+        s.client.authorize(&catalog, &plan.privileges)?;
+        let Plan::Ddl(planned) = &plan.plan else {
+            return done;
+        };
+        let again = Run {
+            lexed: &lexed,
+            plan: &plan,
+            catalog: &catalog,
+            ..run
+        };
+        s.client.turns = Turns::default();
+        done = Box::pin(in_turn(s, &planned.ddl, again)).await;
+    }
+    done
+}
+
+/// Runs it once; the session's `turns` say why it has to begin anew, if it has.
+async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
+    if let Some(done) = temporary::run(s, ddl, run).await {
+        return done;
+    }
+    if std::str::from_utf8(run.text).is_err() {
+        return Err(DdlError::TextNotUtf8.into());
+    }
+    check_syntax(s, ddl, run).await?;
+    if s.branches.locked().next().is_some() && under_locks::stands_still(s, ddl, run)? {
+        s.put_ok(OkPacket::default(), run.more);
+        return Ok(Outcome::nothing());
+    }
+    if let Some(done) = on_one_shard(s, ddl, run).await {
+        return done;
+    }
+    // DDL commits what is open, before it starts.
+    transaction::commit_all(s).await?;
+    s.branches.close_handlers();
+    if let Ddl::CreateTable(t) = ddl
+        && let Some(done) = Box::pin(from_query::run(s, t, run)).await
+    {
+        return done;
+    }
+    let mut change = Change::of(s);
+    change.run(ddl, run).await?;
+    let Change { ok, notes, .. } = change;
+    Ok(answer(s, ok, notes, run))
+}
+
+/// Errors of a server that cannot read a statement: 4161 is MariaDB's for a type that it does not know.
+const UNREADABLE: [u16; 3] = [1064, 1149, 4161];
+
+/// What a server cannot read ends no transaction: if one is open, it is asked before that.
+async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {
+    let Some(shard) = s.branches.iter().find(|b| b.open).map(|b| b.shard) else {
+        return Ok(());
+    };
+    let mut splices = Splices::default();
+    match ddl {
+        Ddl::CreateTable(t) => t.clause.iter().for_each(|c| splices.replace(c.clone(), "")),
+        Ddl::CreateDatabase {
+            shard: Some((clause, _)),
+            ..
+        } => splices.replace(clause.clone(), ""),
+        _ => {}
+    }
+    let text = splices.apply(run.text);
+    let branch = s.branches.acquire(&s.worker, &s.client, shard, false);
+    let conn = branch.await?.conn()?;
+    match conn.prepare(&text).await? {
+        Ok(prepared) => conn.queue_close(prepared.id),
+        Err(err) if UNREADABLE.contains(&err.code) => return Err(Stop::Server(err)),
+        Err(_) => {}
+    }
+    Ok(())
+}
+
+/// DDL that one shard alone answers; `None` if it is a job.
+async fn on_one_shard(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done> {
+    match ddl {
+        Ddl::CreateTable(t) if t.temporary => Some(temporary_table(s, t, run).await),
+        Ddl::DropTable {
+            temporary: true, ..
+        } => Some(on_database_shard(s, run).await),
+        Ddl::Routine(name) => Some(routine::run(s, name, run).await),
+        Ddl::Maintain(tables) => Some(maintain::run(s, tables, run).await),
+        _ => None,
+    }
+}
+
+async fn on_database_shard(s: &mut Session, run: Run<'_>) -> Done {
+    let shard = default_shard(s, run.catalog)?;
+    one::run(s, shard, None, run).await
+}
+
+/// A temporary table lives on one connection, which stays with the session.
+async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Done {
+    let database = s.client.database.name();
+    let names = named(run.catalog, database, run.text, &run.lexed.tokens);
+    let home = default_shard(s, run.catalog)?;
+    match names.common() {
+        Common::Nothing | Common::Reference => {}
+        Common::OneShard(shard) if shard == home => {}
+        // Every shard knows what the table looks like.
+        _ if t.like.is_some() && names.tables.iter().all(|t| is_on(t, home)) => {}
+        _ => {
+            temporary::check_name(s, t, home)?;
+            let made = Box::pin(from_query::run_temporary(s, t, home, run)).await;
+            return made.unwrap_or_else(|| Err(DdlError::TemporaryApart.into()));
+        }
+    }
+    temporary::check_name(s, t, home)?;
+    one::run(s, home, Some(Pin::TemporaryTables), run).await
+}
+
+fn is_on(table: &Table, shard: ShardId) -> bool {
+    match &table.placement {
+        Placement::Sharded(s) => s.shards().contains(&shard),
+        Placement::Single(s) => *s == shard,
+        Placement::Reference => true,
+        Placement::View(_) => false,
+    }
+}

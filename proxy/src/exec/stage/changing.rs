@@ -1,0 +1,34 @@
+//! The tables that a write on copies changes, and what its client gets.
+
+use crate::exec::gather::scratch::Scratch;
+use crate::session::diagnostics::Diagnostics;
+use catalog::{Catalog, Placement, ShardId, Table};
+use schema::target::TargetShadow;
+use std::sync::Arc;
+use wire::reply::OkPacket;
+
+/// A table that changes, with its stand-in.
+pub(super) struct Changing {
+    pub table: Arc<Table>,
+    pub target: TargetShadow,
+    /// Rows up to this number were copied.
+    pub copied: u64,
+}
+
+/// What the client is told.
+pub(super) struct Told {
+    pub ok: OkPacket,
+    pub diagnostics: Diagnostics,
+    /// LAST_INSERT_ID(), if the statement changes it.
+    pub insert_id: Option<u64>,
+    pub bytes: usize,
+    /// With the rows that the client gets.
+    pub scratch: Option<Scratch>,
+}
+
+/// Of a table that is the same on every shard, one counts.
+pub(super) fn counted(catalog: &Catalog, table: &Table) -> Option<ShardId> {
+    let is_reference = table.placement == Placement::Reference;
+    let first = catalog.shards.keys().next().copied();
+    first.filter(|_| is_reference)
+}

@@ -1,0 +1,83 @@
+//! Which temporary tables a session has: its connections are asked.
+
+use super::Run;
+use crate::session::{Session, Stop};
+use catalog::{Placement, ShardId, TableName};
+use errors::DdlError;
+use sql::ObjectName;
+use sql::ident::{quote_name, quote_qualified};
+
+/// How a server begins the definition of a temporary table.
+const DEFINITION: &str = "CREATE TEMPORARY TABLE ";
+
+/// The shards where the session may have temporary tables.
+pub(crate) fn homes(s: &Session) -> Vec<ShardId> {
+    let all = s.branches.iter().filter(|b| b.pins.may_have_tables());
+    all.map(|b| b.shard).collect()
+}
+
+/// The definition of a table, if it is a temporary one.
+pub(crate) async fn definition(
+    s: &mut Session,
+    shard: ShardId,
+    table: &ObjectName,
+) -> Result<Option<String>, Stop> {
+    let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+    acquired.await?;
+    definition_there(s, shard, table).await
+}
+
+/// The same on a connection as the session left it; the table has its database.
+async fn definition_there(
+    s: &mut Session,
+    shard: ShardId,
+    table: &ObjectName,
+) -> Result<Option<String>, Stop> {
+    let conn = s.branches.held(shard)?.conn()?;
+    match conn.table_definition(&quoted(table)).await {
+        Ok(text) => Ok(text
+            .starts_with(DEFINITION)
+            .then(|| schema::with_backticks(text))),
+        Err(shard::ShardError::Server { .. }) => Ok(None),
+        Err(e) => Err(s.branches.lost(shard, e).await),
+    }
+}
+
+pub(crate) fn quoted(t: &ObjectName) -> String {
+    match &t.database {
+        Some(database) => quote_qualified(database, &t.name),
+        None => quote_name(&t.name),
+    }
+}
+
+/// A temporary table hides the permanent one of its name, also one that another session made later. A
+/// statement that does not run beside it, with all its tables, would reach that.
+pub(crate) async fn check_hidden(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
+    for home in homes(s) {
+        check_hidden_on(s, home, run).await?;
+    }
+    Ok(())
+}
+
+async fn check_hidden_on(s: &mut Session, home: ShardId, run: Run<'_>) -> Result<(), Stop> {
+    let is_home = |name: &TableName| {
+        let table = run.catalog.table(&name.database, &name.table);
+        table.is_some_and(
+            |t| matches!(t.placement, Placement::Single(s) | Placement::View(s) if s == home),
+        )
+    };
+    if run.plan.tables.iter().all(is_home) {
+        return Ok(());
+    }
+    for name in run.plan.tables.iter() {
+        let object = ObjectName {
+            database: Some(name.database.clone()),
+            name: name.table.clone(),
+        };
+        // It only looks: the shard must not become a part of the transaction for that.
+        if definition_there(s, home, &object).await?.is_some() {
+            return Err(DdlError::TemporaryApart.into());
+        }
+    }
+    Ok(())
+}

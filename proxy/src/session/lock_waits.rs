@@ -1,0 +1,34 @@
+//! Shows a session's statement to those who look for deadlocks over several shards.
+
+use super::Session;
+use super::branches::Branches;
+use crate::worker::lock_waits::{LockWaits, Watch};
+use std::rc::Rc;
+
+impl Session {
+    /// Watches the statement that runs, if its transaction has branches on several shards.
+    pub(crate) fn watch_lock_waits(&mut self) -> Option<Watch> {
+        let (all, branches) = (&self.worker.lock_waits, &mut self.branches);
+        let may_deadlock =
+            all.is_on() && branches.iter().nth(1).is_some() && branches.in_transaction();
+        may_deadlock.then(|| branches.watched_by(all, self.client.info.id))
+    }
+}
+
+impl Branches {
+    /// Watches a statement that runs in several steps, with the branches that it has by now.
+    pub(crate) fn follow_lock_waits(&mut self, all: &Rc<LockWaits>, session: u32) {
+        let count = self.iter().count();
+        if count > 1 && all.is_on() && !self.watch.as_ref().is_some_and(|w| w.covers(count)) {
+            self.watch = Some(self.watched_by(all, session));
+        }
+    }
+
+    fn watched_by(&mut self, all: &Rc<LockWaits>, session: u32) -> Watch {
+        all.watch(
+            session,
+            self.changed,
+            self.iter_mut().map(|b| (b.shard, &mut b.lease)),
+        )
+    }
+}

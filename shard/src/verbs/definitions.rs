@@ -1,0 +1,53 @@
+//! Definitions as a server writes them. Names are given quoted.
+
+use crate::conn::ServerConn;
+use crate::error::ShardError;
+use catalog::TableName;
+use sql::ident::quote_string;
+
+impl ServerConn {
+    /// The CREATE statement of a table, or of a temporary one that hides it.
+    pub async fn table_definition(&mut self, table: &str) -> Result<String, ShardError> {
+        self.cell_of(&format!("SHOW CREATE TABLE {table}"), 1).await
+    }
+
+    /// The CREATE statement of a procedure; empty for an account that may not see it.
+    pub async fn procedure_definition(&mut self, name: &str) -> Result<String, ShardError> {
+        self.cell_of(&format!("SHOW CREATE PROCEDURE {name}"), 2)
+            .await
+    }
+
+    /// The rows of SHOW FULL COLUMNS.
+    pub async fn column_definitions(
+        &mut self,
+        table: &str,
+    ) -> Result<Vec<Vec<String>>, ShardError> {
+        self.rows_of(&format!("SHOW FULL COLUMNS FROM {table}"))
+            .await
+    }
+
+    /// The next AUTO_INCREMENT value of a table. A connection to MySQL is not used again.
+    pub async fn next_id(&mut self, table: &TableName, mariadb: bool) -> Result<u64, ShardError> {
+        if !mariadb {
+            // It keeps an old answer for a day.
+            self.set_session("information_schema_stats_expiry = 0")
+                .await?;
+        }
+        let sql = format!(
+            "SELECT AUTO_INCREMENT FROM information_schema.TABLES \
+             WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
+            quote_string(&table.database, false),
+            quote_string(&table.table, false)
+        );
+        let answer = self.run(&sql).await;
+        self.dirty |= !mariadb;
+        Ok(answer?.number().unwrap_or(1))
+    }
+
+    async fn cell_of(&mut self, sql: &str, column: usize) -> Result<String, ShardError> {
+        let row = self.rows_of(sql).await?.into_iter().next();
+        Ok(row
+            .and_then(|r| r.into_iter().nth(column))
+            .unwrap_or_default())
+    }
+}
