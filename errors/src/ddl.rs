@@ -132,8 +132,8 @@ area! {
 
     /// A permanent object is made on a connection that does not know the session's temporary tables.
     FromTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{table} is a temporary table, from which no permanent table or view can be made; CREATE TABLE ... \
-         LIKE it, and INSERT ... SELECT the rows";
+        "{table} is a temporary table, from which only a new single table on its shard can be made; \
+         CREATE TABLE ... LIKE it, and INSERT ... SELECT the rows";
 
     /// It runs inside of its shard's server.
     RoutineApart { routine: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -207,8 +207,9 @@ area! {
     JobCancelled = ER_UNKNOWN_ERROR, Aborted, Statement:
         "the DDL job was cancelled by somebody else; repeat the statement if it is still wanted";
 
-    /// A server changes structure on the connection that holds the locks; the proxy does it with another
-    /// account, which would wait for them. DISABLE KEYS and ENABLE KEYS are done.
+    /// Under LOCK TABLES ... WRITE, locked tables can be altered, emptied and dropped. Not on several
+    /// shards where rows may forbid the change, nor over a connection that the session had before the locks
+    /// (for a temporary table, GET_LOCK).
     UnderLocks = ER_LOCK_OR_ACTIVE_TRANSACTION, Unsupported, No:
         "Can't execute the given command because you have active locked tables; UNLOCK TABLES first";
 }

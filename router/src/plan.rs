@@ -61,7 +61,8 @@ pub enum Plan {
     List(List),
     /// SHOW DATABASES: a shard answers, for the databases that the user may see.
     Databases(ShardId),
-    /// SHOW CREATE PROCEDURE and the like: a shard answers, which shows a body to few; the routine's database.
+    /// SHOW CREATE PROCEDURE and the like: a shard answers, which shows a body to few.
+    /// The name is that of the routine's database.
     Routine(ShardId, Option<String>),
     /// SHOW CREATE TABLE: a shard answers, and the table's sharding rule is added.
     Definition(ShardId, Arc<Table>),

@@ -44,6 +44,8 @@ pub struct Traits {
     pub may_block: bool,
     /// FOR UPDATE, LOCK IN SHARE MODE.
     pub locking: bool,
+    /// SKIP LOCKED.
+    pub skips_locked: bool,
     /// INTO OUTFILE, INTO DUMPFILE: a file on the shard's machine.
     pub into_file: bool,
     /// LOAD_FILE: it reads a file on the shard's machine.
@@ -174,6 +176,8 @@ impl Traits {
             self.locking |= next_is(b"UPDATE") || next_is(b"SHARE");
         } else if word.eq_ignore_ascii_case(b"LOCK") {
             self.locking |= next_is(b"IN");
+        } else if word.eq_ignore_ascii_case(b"SKIP") {
+            self.skips_locked |= next_is(b"LOCKED");
         } else if word.eq_ignore_ascii_case(b"INTO") {
             self.into_file |= next_is(b"OUTFILE") || next_is(b"DUMPFILE");
         } else if word.eq_ignore_ascii_case(b"SQL_CALC_FOUND_ROWS") {

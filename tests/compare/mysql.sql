@@ -31,3 +31,8 @@ SELECT * FROM short WHERE name = 'abc'
 SELECT * FROM short WHERE name = 'd'
 SELECT * FROM short WHERE name = 'd '
 INSERT INTO short VALUES ('abc', 3)
+
+-- A query of WITH that is used several times.
+WITH c AS (SELECT id FROM t) SELECT COUNT(*) FROM c JOIN c b ON b.id > c.id
+WITH c (n) AS (SELECT id FROM t), d AS (SELECT a.n FROM c a JOIN c b ON b.n = a.n + 1) SELECT n, (SELECT MAX(n) FROM d) FROM d ORDER BY n
+WITH RECURSIVE c AS (SELECT MIN(id) n FROM t UNION ALL SELECT id FROM c JOIN t ON id = n + 1) SELECT SUM(a.n * b.n) FROM c a, c b

@@ -421,3 +421,15 @@ async fn the_corpus_agrees() {
     p.corpus(CORPUS).await;
     p.check(500);
 }
+
+#[tokio::test]
+async fn changes_of_structure_in_a_session_agree() {
+    for (name, corpus) in [
+        ("structure", include_str!("../compare/structure.sql")),
+        ("temporary", include_str!("../compare/temporary.sql")),
+    ] {
+        let mut p = Pair::new(name).await;
+        p.corpus(corpus).await;
+        p.check(15);
+    }
+}

@@ -205,7 +205,7 @@ async fn refusals_say_what_to_do() {
     for (sql, part) in [
         ("SELECT my_function(v) FROM t ORDER BY v", "my_function"),
         (
-            "INSERT INTO t SELECT id + 100, v FROM t RETURNING id",
+            "INSERT IGNORE INTO t SELECT id + 100, v FROM t RETURNING id",
             "RETURNING",
         ),
         ("SET GLOBAL sql_mode = ''", "SET GLOBAL"),

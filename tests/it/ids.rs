@@ -249,3 +249,72 @@ async fn a_restore_may_give_ids() {
     );
     c.query_drop("DROP DATABASE restored").await.unwrap();
 }
+
+/// In an empty current database.
+pub async fn are_those_of_new_rows(c: &mut Conn) {
+    for (rule, begin) in [
+        ("HASH (k)", "DO 0"),
+        ("HASH (k)", "BEGIN"),
+        ("REFERENCE", "BEGIN"),
+    ] {
+        let setup = format!(
+            "CREATE TABLE n (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL UNIQUE, v INT DEFAULT 0) \
+             SHARD BY {rule}; INSERT INTO n (k) VALUES (1), (2), (3); {begin}"
+        );
+        c.query_drop(setup).await.unwrap();
+        let upsert = |rows: &str| {
+            format!("INSERT INTO n (k) VALUES {rows} ON DUPLICATE KEY UPDATE v = v + 1")
+        };
+        // The keys of the rows whose ids the OK packet and LAST_INSERT_ID() have.
+        for (sql, said, last) in [
+            ("INSERT IGNORE INTO n (k) VALUES (1), (2), (4), (5)", 4, 4),
+            (&upsert("(1), (2), (3), (6), (7)"), 6, 6),
+            (&upsert("(1), (2), (3)"), 3, 6),
+            (&upsert("(2), (2)"), 2, 6),
+            (&(upsert("(4), (1)") + ", id = LAST_INSERT_ID(id)"), 1, 1),
+            (
+                "INSERT IGNORE INTO n (k) SELECT k + 2 FROM n ORDER BY k",
+                8,
+                8,
+            ),
+        ] {
+            c.query_drop(sql).await.unwrap();
+            let ids = [
+                c.last_insert_id(),
+                c.query_first("SELECT LAST_INSERT_ID()").await.unwrap(),
+            ];
+            for (id, k) in ids.into_iter().zip([said, last]) {
+                let stored = c
+                    .exec_first("SELECT id FROM n WHERE k = ?", (k,))
+                    .await
+                    .unwrap();
+                assert_eq!(id, stored, "{rule}, {begin}: {sql}");
+            }
+        }
+        c.query_drop("DROP TABLE n").await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn rows_that_were_there_give_no_insert_id() {
+    are_those_of_new_rows(&mut database().await.0).await;
+}
+
+#[tokio::test]
+async fn rows_of_a_query_come_back_with_their_ids() {
+    let (mut c, _) = database().await;
+    let setup = "CREATE TABLE n (id INT AUTO_INCREMENT PRIMARY KEY, k TINYINT, \
+        at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6)) SHARD BY HASH (id); \
+        INSERT INTO n (k) VALUES (1), (2), (3), (127); SET auto_increment_increment = 3, sql_mode = ''";
+    c.query_drop(setup).await.unwrap();
+    let insert =
+        "INSERT INTO n (k) SELECT k + ? FROM n ORDER BY k DESC RETURNING id, k * ?, CONCAT(at)";
+    let returned: Vec<(u64, u32, String)> = c.exec(insert, (10, 2)).await.unwrap();
+    assert_eq!(c.get_warnings(), 1);
+    assert_eq!(
+        Vec::from_iter(returned.iter().map(|r| r.1)),
+        [254, 26, 24, 22]
+    );
+    let stored = "SELECT id, k * 2, CONCAT(at) FROM n WHERE id >= LAST_INSERT_ID() ORDER BY id";
+    assert_eq!(returned, c.query(stored).await.unwrap());
+}

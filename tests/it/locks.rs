@@ -40,9 +40,11 @@ async fn a_dump_switches_keys_under_its_locks() {
             format!("/*!40000 ALTER TABLE `{table}` ENABLE KEYS */"),
         ];
         drops(&mut c, &sql.each_ref().map(|s| s.as_str())).await;
-        let sql = format!("ALTER TABLE {table} ADD COLUMN more INT");
-        let refused = soon(error_of(&mut c, &sql), &sql).await;
-        assert_eq!(refused.0, 1192);
+        drops(
+            &mut c,
+            &[&format!("ALTER TABLE {table} ADD COLUMN more INT")],
+        )
+        .await;
         drops(&mut c, &["UNLOCK TABLES"]).await;
         let sum: Option<u32> = c
             .query_first(format!("SELECT SUM(n) FROM {table}"))
@@ -208,4 +210,109 @@ async fn sessions(c: &mut Conn) -> Vec<u32> {
     rows.iter()
         .filter_map(|r| r.get("Id").or_else(|| r.get(0)))
         .collect()
+}
+
+#[tokio::test]
+async fn a_table_changes_under_its_lock_while_others_wait() {
+    let (mut c, db) = database().await;
+    let setup = [
+        "CREATE TABLE one (id INT PRIMARY KEY)",
+        "CREATE TABLE spread (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)",
+        "SET lock_wait_timeout = 1",
+        "LOCK TABLES one WRITE, spread WRITE",
+    ];
+    drops(&mut c, &setup).await;
+    // Rows of one shard might forbid it.
+    assert_eq!(
+        error_of(&mut c, "ALTER TABLE spread MODIFY n TINYINT")
+            .await
+            .0,
+        1192
+    );
+    let mut readers = Vec::new();
+    for table in ["one", "spread"] {
+        let (mut other, sql) = (
+            connect(shared().port).await,
+            format!("SELECT * FROM {db}.{table}"),
+        );
+        let text = Some(Some(sql.clone()));
+        readers.push(tokio::spawn(async move {
+            other.query::<(u32, u32), _>(sql).await.unwrap()
+        }));
+        let is_waiting = async {
+            while !c
+                .query::<Row, _>("SHOW PROCESSLIST")
+                .await
+                .unwrap()
+                .iter()
+                .any(|r| r.get("Info") == text)
+            {}
+        };
+        soon(is_waiting, "the reader").await;
+    }
+    drops(
+        &mut c,
+        &["ALTER TABLE one ADD n INT", "INSERT INTO one VALUES (1, 2)"],
+    )
+    .await;
+    // Its reader was planned by the old structure.
+    assert_eq!(
+        error_of(&mut c, "ALTER TABLE spread ADD m INT").await.0,
+        1205
+    );
+    assert!(readers.iter().all(|r| !r.is_finished()));
+    drops(&mut c, &["UNLOCK TABLES"]).await;
+    assert_eq!(readers.remove(0).await.unwrap(), [(1, 2)]);
+    assert_eq!(readers.remove(0).await.unwrap(), []);
+}
+
+/// In an empty current database.
+pub async fn workers_take_one_job_each(workers: &mut [Conn]) {
+    let setup = [
+        "CREATE TABLE jobs (id INT PRIMARY KEY, done INT DEFAULT 0) SHARD BY HASH (id)",
+        "INSERT INTO jobs (id) VALUES (1), (2), (3), (4), (5), (6), (7), (8)",
+    ];
+    drops(&mut workers[0], &setup).await;
+    let take = "SELECT id FROM jobs WHERE done = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
+    for (id, c) in (1..).zip(workers.iter_mut()) {
+        drops(
+            c,
+            &[if id % 2 == 0 {
+                "BEGIN"
+            } else {
+                "SET autocommit = 0"
+            }],
+        )
+        .await;
+        assert_eq!(c.exec_first(take, ()).await.unwrap(), Some(id));
+    }
+    for (id, c) in (1..).zip(workers.iter_mut()) {
+        let finish = format!("UPDATE jobs SET done = 1 WHERE id = {id}");
+        drops(
+            c,
+            &[
+                &finish,
+                "INSERT INTO jobs VALUES (20, 1), (21, 1), (22, 1), (23, 1)",
+            ],
+        )
+        .await;
+        drops(c, &["DELETE FROM jobs WHERE id >= 20", "COMMIT"]).await;
+    }
+    let done = workers[0]
+        .query_first("SELECT SUM(done) FROM jobs")
+        .await
+        .unwrap();
+    assert_eq!(done, Some(workers.len()));
+}
+
+#[tokio::test]
+async fn skip_locked_leaves_other_shards_rows_to_other_workers() {
+    let (_, db) = database().await;
+    let mut workers = Vec::new();
+    for _ in 0..6 {
+        let mut c = connect(shared().port).await;
+        drops(&mut c, &[&format!("USE {db}")]).await;
+        workers.push(c);
+    }
+    workers_take_one_job_each(&mut workers).await;
 }

@@ -144,7 +144,7 @@ async fn mysql_shards_answer_together() {
         "WITH c AS (SELECT id FROM own.groups) DELETE FROM own.t WHERE id IN (SELECT id FROM c)";
     let (code, text) = crate::cluster::error_of(&mut ours, sql).await;
     assert_eq!(code, 1235, "{text}");
-    let sql = "WITH c AS (SELECT id FROM several.u) SELECT COUNT(*) FROM c a JOIN c b";
+    let sql = "WITH c AS (SELECT RAND() FROM several.u) SELECT COUNT(*) FROM c a JOIN c b";
     let (code, text) = crate::cluster::error_of(&mut ours, sql).await;
     assert!(code == 1235 && text.contains("used twice"), "{text}");
     crate::schemas::on_mysql(ours, connect(servers[2].port).await).await;
@@ -170,6 +170,12 @@ async fn mysql_shards_copy_what_is_needed() {
         .await
         .unwrap();
     crate::sizes::are_added_up(&mut c).await;
+    crate::ids::are_those_of_new_rows(&mut c).await;
+    let mut workers = [c, ours().await, ours().await, ours().await];
+    for c in &mut workers {
+        c.query_drop("USE sized").await.unwrap();
+    }
+    crate::locks::workers_take_one_job_each(&mut workers).await;
 }
 
 async fn a_shard_of_another_kind_is_not_used(other: &MySql) {

@@ -222,8 +222,13 @@ pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
 
 /// The seeds of this run.
 pub fn seeds() -> Range<u64> {
+    seeds_or(SEEDS)
+}
+
+/// The same of a test that has others in an ordinary run.
+fn seeds_or(usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("SHARDWRIGHT_RANDOM_SEEDS") else {
-        return SEEDS;
+        return usual;
     };
     let (from, to) = text
         .split_once("..")

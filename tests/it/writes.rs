@@ -100,7 +100,7 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
             "sharding key",
         ),
         (
-            "INSERT INTO t SELECT id, v FROM s RETURNING id",
+            "INSERT IGNORE INTO t SELECT id, v FROM s RETURNING id",
             "RETURNING",
         ),
         ("INSERT INTO ids SELECT id, v FROM s", "explicit_ids"),

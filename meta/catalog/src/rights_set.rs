@@ -51,6 +51,14 @@ impl RightsSet {
         named.unwrap_or_default().with(self.everywhere)
     }
 
+    /// True if rows may be read and written wherever structure may be changed: the account for structure
+    /// then reaches no rows that the one for rows does not.
+    pub fn has_rows_of_its_structure(&self) -> bool {
+        let named = self.databases.values().map(|r| r.with(self.everywhere));
+        let mut all = named.chain([self.everywhere]);
+        all.all(|r| !r.allow(Right::Ddl) || r.allow(Right::Read) && r.allow(Right::Write))
+    }
+
     /// True if structure may be changed anywhere.
     pub fn changes_structure(&self) -> bool {
         let mut all = std::iter::once(&self.everywhere).chain(self.databases.values());

@@ -17,8 +17,8 @@ use sql::{Lexed, Op, TokenKind};
 use wire::reply::OkPacket;
 
 /// The statement in parts.
-struct Parts {
-    name: TableName,
+pub(super) struct Parts {
+    pub name: TableName,
     /// Byte where the query begins.
     query: usize,
     /// How rows are inserted that another one stands in the way of.
@@ -32,20 +32,32 @@ pub(super) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
     }
     let (parts, at) = parts_of(s, t, run)?;
     let name = &parts.name;
-    let tokens = run.lexed.tokens.get(at..)?;
-    let names = named(run.catalog, s.client.database.name(), run.text, tokens);
-    let has_rule = t.rule.is_some() || run.catalog.rules.contains_key(name);
-    let home = run.catalog.default_shard(Some(&name.database));
-    let is_near = match names.common() {
-        Common::Nothing | Common::Reference => true,
-        Common::OneShard(shard) => Some(shard) == home,
-        _ => false,
-    };
-    let is_taken = run.catalog.tables.contains_key(name);
-    if is_taken || names.information_schema || is_near && !has_rule {
+    if run.catalog.tables.contains_key(name) || is_of_one_shard(s, t, (name, at), run) {
         return None;
     }
     Some(make(s, t, &parts, run).await)
+}
+
+/// True if the default shard of the new table has all of it, and all that the query from token `at` reads.
+pub(super) fn is_of_one_shard(
+    s: &Session,
+    t: &CreateTable,
+    (name, at): (&TableName, usize),
+    run: Run<'_>,
+) -> bool {
+    let names = named(
+        run.catalog,
+        s.client.database.name(),
+        run.text,
+        &run.lexed.tokens[at..],
+    );
+    let has_rule = t.rule.is_some() || run.catalog.rules.contains_key(name);
+    let is_near = match names.common() {
+        Common::Nothing | Common::Reference => true,
+        Common::OneShard(shard) => Some(shard) == run.catalog.default_shard(Some(&name.database)),
+        _ => false,
+    };
+    is_near && !has_rule
 }
 
 /// The same for a temporary table, which lives on the session's connection to `home`.
@@ -63,7 +75,7 @@ pub(super) async fn run_temporary(
 }
 
 /// The statement in parts, and the token at which its query begins.
-fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(Parts, usize)> {
+pub(super) fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(Parts, usize)> {
     let plain = s.client.settings.utf8 || run.text.is_ascii();
     let possible = t.foreign_keys.is_empty() && plain;
     if !t.selects || !possible || run.bound.is_some() {
@@ -71,6 +83,10 @@ fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(Parts, us
     }
     let name = Change::of(s).full_name(&t.table).ok()?;
     let at = query_token(run)?;
+    let query = &run.lexed.tokens[at..];
+    if named(run.catalog, s.client.database.name(), run.text, query).information_schema {
+        return None;
+    }
     let before = |word: &[u8]| {
         let mut near = run.lexed.tokens[at.saturating_sub(3)..at].iter();
         near.any(|t| is_word(run.text, *t, word))
@@ -152,7 +168,12 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
         transaction::commit_all(s).await?;
         return filled;
     }
-    // As on one server, where a table without its rows does not stay.
+    drop_unfilled(s, t).await;
+    filled
+}
+
+/// As on one server, a table without its rows does not stay.
+pub(super) async fn drop_unfilled(s: &mut Session, t: &CreateTable) {
     s.branches.rollback_all().await;
     let tables = std::slice::from_ref(&t.table);
     s.client.info.set_cleaning_up(true);
@@ -160,9 +181,8 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
     let dropped = tokio::time::timeout(change.patience(), change.drop_tables(tables, true)).await;
     s.client.info.set_cleaning_up(false);
     if !matches!(dropped, Ok(Ok(()))) {
-        tracing::warn!(table = %parts.name, "a new table whose rows could not be written stays");
+        tracing::warn!(table = %t.table, "a new table whose rows could not be written stays");
     }
-    filled
 }
 
 /// Makes the statement's table by another text; gives what the shards said.

@@ -73,7 +73,7 @@ impl Change<'_> {
         (shards, beside): (&[ShardId], bool),
     ) -> Result<(), Stop> {
         // The session's own locks would be waited for.
-        if shards.len() < 2 || self.branches.locked().next().is_some() {
+        if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
         }
         // A server locks those that foreign keys connect together, whoever asks for one of them.
@@ -102,7 +102,7 @@ impl Change<'_> {
         may_wait: bool,
     ) -> Result<(), Stop> {
         let shards = job.pending();
-        if shards.len() < 2 || self.branches.locked().next().is_some() {
+        if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
         }
         let limit = match may_wait {

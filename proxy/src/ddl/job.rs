@@ -247,7 +247,7 @@ impl Change<'_> {
         from: usize,
         sql: &str,
     ) -> Option<Vec<(usize, Answer)>> {
-        if self.holds_tables() {
+        if self.holds_tables() || self.is_under_locks() {
             return None;
         }
         let rest = job.shards.iter().enumerate().skip(from);

@@ -173,11 +173,11 @@ impl Change<'_> {
                 }
             };
         }
-        if let Some(login) = self.login_of_change(shard) {
-            return self.run_as(&login?, sql, ends).await;
-        }
         if self.branches.locked().any(|s| s == shard) {
             return self.run_under_locks(shard, sql, ends).await;
+        }
+        if let Some(login) = self.login_of_change(shard) {
+            return self.run_as(&login?, sql, ends).await;
         }
         let pool = self.worker.pool(shard)?;
         let mut lease = pool
@@ -215,15 +215,15 @@ impl Change<'_> {
         sql: &str,
         ends: Ends,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
-        let (settings, database) = (
-            &self.client.settings.plain,
-            self.client.database.on_servers(),
-        );
+        let (settings, database) = (&self.client.settings.all, self.client.database.on_servers());
         let lost = || ShardError::from(AvailabilityError::Disconnected);
         let branch = self.branches.get(shard).ok_or_else(lost)?;
         let login = branch.lease.login();
         let conn = branch.conn()?;
         conn.use_session(settings, database).await?;
+        if let Some(time) = &self.clock {
+            conn.plan_clock(time);
+        }
         let ending = ends.on(login, conn.thread_id);
         let answer = ending
             .waits(self.io, &self.client.info, conn.run(sql))

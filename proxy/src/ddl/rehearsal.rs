@@ -42,7 +42,7 @@ fn quoted(name: &TableName) -> String {
     quote_qualified(&name.database, &name.table)
 }
 
-fn depends_on_rows(run: Run<'_>) -> bool {
+pub(super) fn depends_on_rows(run: Run<'_>) -> bool {
     run.lexed.tokens.iter().any(|t| {
         let is = |w: &&str| router::traits::is_word(run.text, *t, w.as_bytes());
         OF_ROWS.iter().any(is)
@@ -60,7 +60,7 @@ impl Change<'_> {
     ) -> Result<(), Stop> {
         let shards = job.pending();
         // The session's own locks would be waited for.
-        if shards.len() < 2 || self.branches.locked().next().is_some() {
+        if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
         }
         let keys: Vec<_> = actions

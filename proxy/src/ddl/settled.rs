@@ -3,7 +3,7 @@
 use super::Change;
 use crate::session::Stop;
 use crate::session::waiting::unless_ended;
-use catalog::TableName;
+use catalog::{Placement, TableName};
 use errors::{ClientError, DdlError};
 use peers::{NotReached, Wanted};
 use std::time::Duration;
@@ -17,7 +17,18 @@ impl Change<'_> {
     /// Waits until every proxy plans by this epoch and no statement on the objects uses an older one, or says
     /// who stands in the way.
     pub(super) async fn settled(&mut self, epoch: u64, objects: &[TableName]) -> Result<(), Stop> {
-        let reached = self.wait(epoch, objects, self.lock_wait_timeout());
+        let is_single = |name| {
+            self.find(name)
+                .is_some_and(|t| matches!(t.placement, Placement::Single(_)))
+        };
+        let limit = self.lock_wait_timeout();
+        // Statements that wait for the session's own locks do not end before it lets go. The way of those on
+        // a single table does not depend on its structure.
+        let reached = match self.is_under_locks() {
+            true if objects.iter().all(is_single) => self.wait(epoch, &[], limit),
+            true => self.wait(epoch, objects, limit.min(self.patience())),
+            false => self.wait(epoch, objects, limit),
+        };
         let refused: ClientError = match reached.await? {
             Ok(()) => return Ok(()),
             Err(NotReached::InUse { proxy, statement }) => DdlError::StillUsed {

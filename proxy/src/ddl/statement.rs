@@ -1,11 +1,13 @@
 //! The way of a statement that changes structure: to one connection, or to a job.
 
-use super::{Change, answer, from_query, maintain, routine, temporary, turn, under_locks};
+use super::{
+    Change, answer, from_query, from_session, maintain, routine, temporary, turn, under_locks,
+};
 use crate::exec::{self, Run, default_shard, one, transaction};
 use crate::session::turns::Turns;
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table};
-use errors::DdlError;
+use errors::{DdlError, WriteError};
 use router::Plan;
 use router::names::{Common, named};
 use router::plan::Pin;
@@ -64,6 +66,16 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
         && let Some(done) = Box::pin(from_query::run(s, t, run)).await
     {
         return done;
+    }
+    if let Ddl::CreateTable(t) = ddl
+        && run.plan.traits.writes_user_variables
+    {
+        let home = run
+            .catalog
+            .default_shard(t.table.database.as_deref().or(s.client.database.name()));
+        let home = home.ok_or_else(router::plan::no_shards)?;
+        let made = Box::pin(from_session::run(s, t, home, run)).await;
+        return made.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
     }
     let mut change = Change::of(s);
     change.run(ddl, run).await?;

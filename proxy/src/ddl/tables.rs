@@ -11,7 +11,6 @@ use router::plan::ddl::steps::{self, JobStep};
 use schema::users::Spread;
 use shard::account::Manager;
 use sql::ObjectName;
-use sql::ident::quote_qualified;
 use sql::splice::Splices;
 use std::ops::Range;
 
@@ -41,34 +40,6 @@ impl Change<'_> {
         self.missing(&missing, if_exists, |tables| NameError::UnknownTables {
             tables,
         })
-    }
-
-    /// To MariaDB a sequence is a table; the catalog knows none. False if there is none of this name.
-    async fn drop_sequence(&mut self, name: &TableName) -> Result<bool, Stop> {
-        let home = self
-            .began
-            .databases
-            .get(&name.database)
-            .map(|d| d.default_shard);
-        let Some(home) = home.filter(|_| self.worker.flavor.get().mariadb) else {
-            return Ok(false);
-        };
-        let branch = self
-            .branches
-            .acquire_to_read(&self.worker, self.client, home, false);
-        let is_there = branch.await?.conn()?.has_sequence(name).await?;
-        if is_there {
-            let step = JobStep {
-                objects: vec![name.clone()],
-                shards: vec![home],
-                sql: format!(
-                    "DROP SEQUENCE IF EXISTS {}",
-                    quote_qualified(&name.database, &name.table)
-                ),
-            };
-            self.step(step, Effect::Nothing).await?;
-        }
-        Ok(is_there)
     }
 
     /// The error of names that are not there, or a note of each under IF EXISTS.
@@ -101,6 +72,11 @@ impl Change<'_> {
         if_exists: bool,
         run: Run<'_>,
     ) -> Result<(), Stop> {
+        if let [pair] = pairs
+            && self.rename_sequence(pair, run).await?
+        {
+            return Ok(());
+        }
         let mut renames: Vec<(TableName, TableName)> = Vec::new();
         let mut shards: Option<Vec<ShardId>> = None;
         let mut placements = Vec::new();

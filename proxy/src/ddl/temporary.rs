@@ -1,15 +1,16 @@
 //! Temporary tables: a statement about one goes to the connection that it lives on, and hits it rather than
 //! the permanent table of its name, as on one server.
 
-use super::{Change, from_query};
+use super::{Change, from_query, from_session};
+use crate::exec::request::Request;
 use crate::exec::temporary::{definition, homes, quoted};
 use crate::exec::{Run, one, transaction};
 use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
-use sql::ObjectName;
-use sql::ddl::{CreateTable, Ddl};
+use sql::ddl::{AlterAction, CreateTable, Ddl};
 use sql::ident::name_of;
+use sql::{ObjectName, Op, TokenKind};
 
 /// The shard where the session has the temporary tables that a statement is about, or may have some. Stored
 /// code can have made them on any that it ran on.
@@ -60,7 +61,9 @@ pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done
         | Ddl::CreateIndex { table, .. }
         | Ddl::DropIndex(table) => about(s, shard, std::iter::once(table), ddl, run).await,
         Ddl::CreateTable(t) if !t.temporary => copy(s, shard, t, run).await,
-        Ddl::CreateView { .. } => refuse_use(s, shard, run).await.map(|()| None),
+        Ddl::CreateView { .. } => used(s, shard, run)
+            .await
+            .and_then(|refusal| refusal.map_or(Ok(None), Err)),
         _ => return None,
     };
     match done {
@@ -88,6 +91,15 @@ async fn about<'t>(
         return Ok(None);
     }
     transaction::commit_all(s).await?;
+    if let Ddl::AlterTable { table, actions, .. } = ddl
+        && let [AlterAction::RenameTo(to)] = &actions[..]
+        && s.worker.flavor.get().mariadb
+    {
+        // For ALTER a server asks for the right to drop tables, even of a temporary one.
+        let text = format!("RENAME TABLE {} TO {}", quoted(table), quoted(to));
+        let request = Request::Query(text.as_bytes().into());
+        return Ok(Some(one::run_request(s, shard, (request, None), run).await));
+    }
     if permanent.is_empty() {
         return Ok(Some(one::run(s, shard, None, run).await));
     }
@@ -113,8 +125,11 @@ async fn copy(
     run: Run<'_>,
 ) -> Result<Option<Done>, Stop> {
     let Some(like) = &t.like else {
-        if t.selects {
-            refuse_use(s, shard, run).await?;
+        if t.selects
+            && let Some(refusal) = used(s, shard, run).await?
+        {
+            let made = Box::pin(from_session::run(s, t, shard, run)).await;
+            return made.map(Some).ok_or(refusal);
         }
         return Ok(None);
     };
@@ -137,27 +152,26 @@ async fn copy(
     Ok(Some(Ok(super::answer(s, ok, notes, run))))
 }
 
-/// A permanent object cannot be made from a temporary table: it is made on another connection.
-async fn refuse_use(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(), Stop> {
+/// The error for a statement that uses a temporary table, which other connections do not see.
+async fn used(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<Option<Stop>, Stop> {
     let tokens = &run.lexed.tokens;
-    let names: Vec<ObjectName> = tokens
-        .iter()
-        .filter_map(|t| name_of(run.text, *t))
-        .map(|name| ObjectName {
-            database: None,
-            name,
+    let name = |at: usize| name_of(run.text, tokens[at]);
+    let object = |at: usize| {
+        let has_database = at > 1 && tokens[at - 1].kind == TokenKind::Op(Op::Dot);
+        let database = has_database.then(|| name(at - 2)).flatten();
+        Some(ObjectName {
+            database,
+            name: name(at)?,
         })
-        .collect();
-    if s.client.database.name().is_none() {
-        return Ok(());
-    }
+    };
+    let names: Vec<ObjectName> = (0..tokens.len()).filter_map(object).collect();
     for name in &names {
         if definition(s, shard, name).await?.is_some() {
             let table = name.name.clone();
-            return Err(DdlError::FromTemporary { table }.into());
+            return Ok(Some(DdlError::FromTemporary { table }.into()));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// A temporary table that hid a table of several shards would be seen on one of them only.

@@ -209,7 +209,7 @@ impl Change<'_> {
             };
         };
         // Who works may wait for what this session has locked.
-        if self.branches.locked().next().is_some() {
+        if self.is_under_locks() {
             return Err(busy(object.clone()));
         }
         let waited = async {

@@ -1,36 +1,68 @@
-//! Changes of structure in a session that holds LOCK TABLES: on another connection they would wait for the
-//! session's own locks.
+//! Changes of structure in a session that holds LOCK TABLES: they run on the connections that have the
+//! locks, since others would wait for these.
 
 use super::Change;
+use super::rehearsal::depends_on_rows;
 use crate::exec::Run;
 use crate::session::{Session, Stop};
-use errors::DdlError;
+use catalog::ShardId;
+use errors::{DdlError, WriteError};
 use router::traits::is_word;
-use sql::ddl::Ddl;
+use sql::ddl::{AlterAction, Ddl};
 use sql::{Op, TokenKind};
+use std::slice::from_ref;
 
-/// True for ALTER TABLE ... DISABLE KEYS and ENABLE KEYS, which dumps have under their locks: they are about
-/// how fast indexes are filled, InnoDB knows no such thing, and nothing is done. Other changes are refused
-/// where an account may make them that is not the session's.
+/// Refuses what cannot run under the locks. True for ALTER TABLE ... DISABLE KEYS and ENABLE KEYS, which
+/// dumps have there: they are about how fast indexes are filled, InnoDB knows no such thing, and nothing is
+/// done.
 pub(super) fn stands_still(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<bool, Stop> {
-    match ddl {
+    let (tables, actions) = match ddl {
         Ddl::AlterTable { .. } if switches_keys(run) => return Ok(true),
-        // These run on the session's connection.
         Ddl::CreateTable(t) if t.temporary => return Ok(false),
         Ddl::DropTable {
             temporary: true, ..
         }
         | Ddl::Maintain(_) => return Ok(false),
-        _ => {}
+        Ddl::AlterTable { table, actions, .. } => (from_ref(table), &actions[..]),
+        Ddl::Truncate(table) | Ddl::CreateIndex { table, .. } | Ddl::DropIndex(table) => {
+            (from_ref(table), &[][..])
+        }
+        Ddl::DropTable { tables, .. } => (&tables[..], &[][..]),
+        _ => return Err(DdlError::UnderLocks.into()),
+    };
+    let names_other =
+        |a: &AlterAction| matches!(a, AlterAction::RenameTo(_) | AlterAction::ForeignKey(_));
+    let mut change = Change::of(s);
+    for table in tables {
+        let Ok((_, table)) = change.table(table) else {
+            continue;
+        };
+        let shards = change.shards_of(&table);
+        // No other connection can try it on copies first, and it must not stay done on some shards.
+        if shards.len() > 1 && (depends_on_rows(run) || actions.iter().any(names_other)) {
+            return Err(DdlError::UnderLocks.into());
+        }
+        shards
+            .into_iter()
+            .try_for_each(|shard| change.check_locked(shard))?;
     }
-    let shards: Vec<_> = s.branches.locked().collect();
-    let change = Change::of(s);
-    match shards
-        .iter()
-        .any(|shard| change.manager_of(*shard).is_some())
-    {
-        true => Err(DdlError::UnderLocks.into()),
-        false => Ok(false),
+    Ok(false)
+}
+
+impl Change<'_> {
+    /// True if the session holds LOCK TABLES.
+    pub(super) fn is_under_locks(&self) -> bool {
+        self.branches.locked().next().is_some()
+    }
+
+    fn check_locked(&mut self, shard: ShardId) -> Result<(), Stop> {
+        let has_one_account = self.manager_of(shard).is_none();
+        let branch = self.branches.get(shard).filter(|b| b.pins.locked_tables);
+        let account = branch.ok_or(WriteError::NotLocked)?.conn()?.class.account;
+        match has_one_account || account.is_structure() {
+            true => Ok(()),
+            false => Err(DdlError::UnderLocks.into()),
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use super::relay::RelayOptions;
 use super::request::Request;
 use super::returning::{self, Returning};
 use super::write::{self, Duplicates, Write, now_text};
-use super::{Run, any_shard, text_keys};
+use super::{Run, any_shard, stored_id, text_keys};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::Table;
 use router::plan::insert::{PartSql, RowId};
@@ -33,7 +33,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         places.push(part.rows);
     }
     let (mut outcome, said) = match parts.as_slice() {
-        [(shard, request)] if !route.returns_ids => {
+        [(shard, request)] if !route.returns_ids && !route.may_skip_ids => {
             let options = RelayOptions {
                 status_set: run.more,
                 insert_id: route.insert_id,
@@ -65,11 +65,37 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 };
                 return returning::run(s, write, returning, run).await;
             }
+            if route.may_skip_ids {
+                return with_stored_id(s, write, (&insert.table, &generated), run).await;
+            }
             write::run(s, write, run.more).await?
         }
     };
     outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome, said);
     Ok(outcome)
+}
+
+/// Runs a write of rows of which some may be there already.
+async fn with_stored_id(
+    s: &mut Session,
+    write: Write,
+    (table, drawn): (&Table, &[u64]),
+    run: Run<'_>,
+) -> Done {
+    let shards: Vec<_> = write.shards().collect();
+    let asked = &shards[..if write.replicated { 1 } else { shards.len() }];
+    let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
+    let mut done = write::carry_out(s, write).await?;
+    let first =
+        stored_id::first(s, (table, asked), drawn, (&mut done.ok, &mut done.warnings)).await;
+    // Without a new row a server says the id of the last row, or what LAST_INSERT_ID(expression) made of it.
+    let last = done.answers.get(has_last_row.unwrap_or(0));
+    let last = last.and_then(|a| Some(a.ok.as_ref()?.last_insert_id).filter(|id| *id != 0));
+    done.ok.last_insert_id = first.or(last).unwrap_or(0);
+    Ok(Outcome {
+        insert_id: first.or(last.filter(|_| run.plan.traits.sets_last_insert_id)),
+        ..write::answer(s, shards.into(), done, run.more).0
+    })
 }
 
 /// Ids for the rows without one, in the order of the rows: behind those that rows before them give.

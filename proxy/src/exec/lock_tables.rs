@@ -5,6 +5,8 @@ use super::commit::commit_all;
 use super::{Run, default_shard, one};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, TableName};
+use router::traits::is_word;
+use shard::account::AccountId;
 use sql::lock::{LockTables, LockedTable};
 use std::collections::BTreeMap;
 use wire::reply::OkPacket;
@@ -20,14 +22,21 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
             parts.entry(shard).or_default().push(table);
         }
     }
+    let account = account_for(s, run);
+    s.branches.release_idle();
     for (shard, tables) in parts {
         let text = |range: &std::ops::Range<usize>| {
             String::from_utf8_lossy(run.text.get(range.clone()).unwrap_or_default()).into_owned()
         };
         let list: Vec<String> = tables.iter().map(|t| text(&t.range)).collect();
         let sql = format!("LOCK TABLES {} {}", list.join(", "), text(&lock.tail));
-        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
-        acquired.await?.pins.locked_tables = true;
+        let usual = std::mem::replace(&mut s.client.class.account, account);
+        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false).await;
+        s.client.class.account = usual;
+        match acquired {
+            Ok(branch) => branch.pins.locked_tables = true,
+            Err(stop) => return unlock_all(s).await.and(Err(stop)),
+        }
         if let Err(e) = one::ask(s, shard, &sql).await {
             let stop = s.branches.abort_unless_server(e).await;
             unlock_all(s).await?;
@@ -36,6 +45,21 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
     }
     s.put_ok(OkPacket::default(), run.more);
     Ok(Outcome::nothing())
+}
+
+/// A locked table can be changed by the connection alone that has locked it. So who may change structure
+/// takes WRITE locks with the account for that.
+fn account_for(s: &Session, run: Run<'_>) -> AccountId {
+    let (rights, usual) = (s.client.rights(run.catalog), s.client.class.account);
+    let writes = run
+        .lexed
+        .tokens
+        .iter()
+        .any(|t| is_word(run.text, *t, b"WRITE"));
+    match writes && rights.changes_structure() && rights.has_rows_of_its_structure() {
+        true => usual.structure(),
+        false => usual,
+    }
 }
 
 /// Every shard that has a table of this name.

@@ -7,6 +7,7 @@ mod decimal;
 mod fit;
 mod group;
 mod rows;
+mod skip_locked;
 mod sort;
 mod stop;
 mod value;
@@ -59,13 +60,14 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         // What is sorted by a part of it is not merged.
         return Ok(Merged::NotThisTime);
     }
+    one::acquire_all(s, &route.shards, run.plan.traits).await?;
+    let releases = skip_locked::prepare(s, route, run.plan.traits)?;
     let mut streams = send(s, route, run).await?;
     let watch = s.watch_lock_waits();
     let (status, mark) = (s.status() | run.more, s.io.mark());
-    let (merged, is_flushed) = {
-        let mut merge = Merge::of(s, &mut streams, status);
-        (merge.run(route, run.format()).await, merge.is_flushed)
-    };
+    let mut merge = Merge::of(s, &mut streams, status);
+    let merged = merge.run(route, run.format()).await;
+    let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
     let stopped = stop::stop(s, &mut streams).await;
     let gave_way = lock_waits::gave_way(watch).await;
     match merged {
@@ -84,6 +86,7 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
             stopped?;
             let rows = writer.rows;
             let (end, outcome) = learn(s, &streams, rows).await?;
+            skip_locked::release(s, &unused.unwrap_or_default()).await?;
             let status = status | (end.status & SERVER_STATUS_IN_TRANS);
             s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
             Ok(Merged::Done(Box::new(outcome)))
@@ -95,11 +98,7 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         // Rows are out, and others may belong to them.
         Err(End::Cut) if is_flushed => {
             stopped?;
-            let mut known = s.worker.long_groups.borrow_mut();
-            if known.len() >= LONG_GROUPS_MAX {
-                known.clear();
-            }
-            known.insert(run.plan.digest.id);
+            note_long_groups(s, run);
             Err(ReadError::SortedInPart.into())
         }
         Err(End::Unfit | End::Cut) => {
@@ -124,7 +123,6 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
 /// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
 /// connections.
 async fn send(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<Streams, Stop> {
-    one::acquire_all(s, &route.shards, run.plan.traits).await?;
     let text = &route.text;
     let request = match run.bound {
         None => Request::Query(text.as_slice().into()),
@@ -184,4 +182,12 @@ async fn learn(s: &mut Session, streams: &Streams, rows: u64) -> Result<(RowsEnd
         s.branches.next = None;
     }
     Ok((all, outcome))
+}
+
+fn note_long_groups(s: &Session, run: Run<'_>) {
+    let mut known = s.worker.long_groups.borrow_mut();
+    if known.len() >= LONG_GROUPS_MAX {
+        known.clear();
+    }
+    known.insert(run.plan.digest.id);
 }

@@ -33,7 +33,7 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: 
 }
 
 /// The same for a request that stands for the statement.
-pub(super) async fn run_request(
+pub(crate) async fn run_request(
     s: &mut Session,
     shard: ShardId,
     (request, pin): (Request, Option<Pin>),

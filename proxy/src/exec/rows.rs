@@ -45,7 +45,8 @@ async fn with_stand_ins(s: &mut Session, run: Run<'_>) -> Done {
     instead(s, &text.ok_or(AdminError::UnknownStatement)?, run).await
 }
 
-/// What a shard is to run for a query on tables that no shard has, with the rows of now; `None` for any other statement.
+/// What a shard is to run for a query on tables that no shard has, with the rows of now; `None` for any
+/// other statement.
 pub(crate) async fn stand_in_text(s: &mut Session, run: Run<'_>) -> Result<Option<Vec<u8>>, Stop> {
     let Plan::Local(local) = &run.plan.plan else {
         return Ok(None);

@@ -9,10 +9,12 @@ mod added;
 mod changed;
 mod changing;
 mod place;
+mod returned;
 mod writer;
 
 use self::changing::{Changing, Told};
 use super::all_or_nothing::all_or_nothing;
+use super::gather::answer::answer_by;
 use super::gather::fill::{self, create_of, target_of};
 use super::gather::request;
 use super::gather::scratch::{Scratch, copying, quoted};
@@ -39,9 +41,12 @@ const SAVEPOINT: &str = "__shardwright_stage";
 pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
     one::check_local_file(s, run)?;
     let told = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await?;
-    if let Some(mut scratch) = told.scratch {
-        // What went stands in the table alone: the same statement finds it again, and answers.
-        let mut outcome = super::gather::answer::answer(s, &mut scratch, run).await?;
+    if let Some((mut scratch, request)) = told.scratch {
+        let mut outcome = answer_by(s, &mut scratch, (&request, told.ok.warnings), run).await?;
+        if told.ok.warnings > 0 {
+            outcome.conditions = told.diagnostics.into();
+        }
+        outcome.insert_id = told.insert_id.or(outcome.insert_id);
         outcome.bytes += told.bytes;
         outcome.shards = route.copies.shards();
         scratch.close(&s.worker).await;
@@ -86,14 +91,21 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
             }
         }
     }
-    match route.staged.returning {
-        true => {
+    let returned = match (&route.staged.effect, changing.first()) {
+        (StagedEffect::Added(added), Some(one)) => returned::request(one, added, run),
+        _ if route.staged.returning => {
             for one in &changing {
                 changed::keep_what_went(&mut scratch, one).await?;
             }
-            told.scratch = Some(scratch);
+            // What went stands in the table alone: the same statement finds it again, and warns again.
+            told.ok.warnings = 0;
+            Some(request::on_copies(s, &mut scratch, run).await?)
         }
-        false => scratch.close(&s.worker).await,
+        _ => None,
+    };
+    match returned {
+        Some(request) => told.scratch = Some((scratch, request)),
+        None => scratch.close(&s.worker).await,
     }
     Ok(told)
 }
@@ -252,14 +264,25 @@ async fn answer(
     conn.flush().await?;
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     let answer = async {
-        // Those of RETURNING come again, once they are gone from their shards.
-        while rows.next(conn).await? {}
-        Ok::<_, ShardError>(())
+        // Those of RETURNING come again, once their shards have the change.
+        let mut count = 0;
+        while rows.next(conn).await? {
+            count += 1;
+        }
+        Ok::<_, ShardError>(count)
     };
-    ending.waits(&s.io, &s.client.info, answer).await?;
+    let affected_rows = ending.waits(&s.io, &s.client.info, answer).await?;
     match rows.end() {
         Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
         Some(StreamEnd::Ok(ok)) => told(conn, Some(ok.clone())).await,
-        Some(StreamEnd::Rows(_)) | None => Ok(Default::default()),
+        Some(StreamEnd::Rows(end)) => {
+            let ok = OkPacket {
+                affected_rows,
+                warnings: end.warnings,
+                ..OkPacket::default()
+            };
+            told(conn, Some(ok)).await
+        }
+        None => Ok(Default::default()),
     }
 }

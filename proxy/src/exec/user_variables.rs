@@ -10,7 +10,7 @@ use shard::{ServerConn, ShardError};
 use sql::TokenKind;
 
 /// The names of the user variables in a statement.
-pub(super) fn named(run: Run<'_>) -> Vec<String> {
+pub(crate) fn named(run: Run<'_>) -> Vec<String> {
     let tokens = run.lexed.tokens.iter();
     let variables = tokens.filter(|t| t.kind == TokenKind::UserVar);
     let name = |t: &sql::Token| sql::user_variable::user_variable_name(run.text.get(t.range())?);
@@ -21,7 +21,7 @@ pub(super) fn named(run: Run<'_>) -> Vec<String> {
 }
 
 /// Takes over those with these names, as the connection to a shard has them.
-pub(super) async fn take_over(
+pub(crate) async fn take_over(
     s: &mut Session,
     shard: ShardId,
     names: &[String],

@@ -13,6 +13,7 @@ use errors::{TransactionError, WriteError};
 use router::Traits;
 use shard::ShardError;
 use shard::conn::ServerAnswer;
+use smallvec::SmallVec;
 use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
 
@@ -76,7 +77,7 @@ impl Write {
         row_numbers::put_right(text, self.rows.get(n)?)
     }
 
-    fn shards(&self) -> impl Iterator<Item = ShardId> {
+    pub(super) fn shards(&self) -> impl Iterator<Item = ShardId> {
         self.parts.iter().map(|(shard, _)| *shard)
     }
 }
@@ -98,7 +99,7 @@ pub(crate) fn common_time(s: &Session) -> Option<String> {
 
 /// What the shards answered, when all parts are done.
 pub(super) struct Carried {
-    ok: OkPacket,
+    pub ok: OkPacket,
     /// Each part's answer.
     pub answers: Vec<ServerAnswer>,
     pub warnings: Diagnostics,
@@ -111,7 +112,17 @@ pub(crate) async fn run(
     more: u16,
 ) -> Result<(Outcome, Answered), Stop> {
     let shards = write.shards().collect();
-    let Carried { ok, warnings, .. } = carry_out(s, write).await?;
+    let carried = carry_out(s, write).await?;
+    Ok(answer(s, shards, carried, more))
+}
+
+/// Answers with one OK packet for what these shards did.
+pub(super) fn answer(
+    s: &mut Session,
+    shards: SmallVec<[ShardId; 2]>,
+    Carried { ok, warnings, .. }: Carried,
+    more: u16,
+) -> (Outcome, Answered) {
     let outcome = Outcome {
         path: Path::Several,
         row_count: Some(ok.affected_rows as i64),
@@ -129,7 +140,7 @@ pub(crate) async fn run(
         insert_id: ok.last_insert_id,
     };
     s.put_ok(ok, more);
-    Ok((outcome, answered))
+    (outcome, answered)
 }
 
 /// Rolls back the transaction that was opened for a statement which has failed.

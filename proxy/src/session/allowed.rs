@@ -30,10 +30,7 @@ pub(crate) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
     if mode.to_ascii_uppercase().contains("EMPTY_STRING_IS_NULL") {
         return Err(SettingError::EmptyIsNull.into());
     }
-    // They keep texts on a connection, which other sessions have later.
-    let traces = |v: &str| v.contains("enabled=on");
-    let is_traced = settings.get("optimizer_trace").is_some_and(traces);
-    if is_traced || settings.get("profiling") == Some("1") {
+    if keeps_texts(settings) {
         return Err(SettingError::KeepsTexts.into());
     }
     // The proxy ends transactions itself.
@@ -56,4 +53,10 @@ pub(crate) fn keep(s: &mut Session, pairs: &[(String, String)]) -> Result<(), St
     check_size(&settings)?;
     s.client.settings.put(&s.worker, settings);
     Ok(())
+}
+
+/// True if a server keeps texts of statements on its connection, which other sessions have later.
+pub(crate) fn keeps_texts(settings: &Settings) -> bool {
+    let traces = |v: &str| v.contains("enabled=on");
+    settings.get("optimizer_trace").is_some_and(traces) || settings.get("profiling") == Some("1")
 }

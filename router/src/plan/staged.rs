@@ -11,7 +11,7 @@ use crate::plan::forward::Together;
 use crate::plan::gather::GatherRoute;
 use crate::plan::gather::opened_once::reads_changed;
 use crate::plan::{Access, Forward, Keyed, Plan, Read, Target};
-use crate::traits::is_word;
+use crate::traits::{Traits, is_word};
 use catalog::SameName;
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
@@ -55,7 +55,9 @@ pub struct Added {
     pub ignore: bool,
     /// ON DUPLICATE KEY UPDATE with what follows it.
     pub on_duplicate: Option<TokenRange>,
-    /// Parameters of the statement in front of that.
+    /// RETURNING with what follows it; never with IGNORE or the former.
+    pub returning: Option<TokenRange>,
+    /// Parameters of the statement in front of these.
     pub params_before: u16,
 }
 
@@ -220,10 +222,7 @@ impl Read<'_> {
         insert: &Insert,
         table: &Arc<Table>,
     ) -> Result<Plan, Refusal> {
-        if insert.returning {
-            let table = table.name.to_string();
-            return Err(InsertError::Returning { table }.into());
-        }
+        self.check_returning(insert, table)?;
         super::insert::check_on_duplicate(self, table, insert)?;
         self.check_tail(insert, table)?;
         if matches!(insert.source, InsertSource::Select(_)) {
@@ -268,6 +267,7 @@ impl Read<'_> {
                 replace: insert.replace,
                 ignore: insert.ignore,
                 on_duplicate: insert.on_duplicate.as_ref().map(|_| tail),
+                returning: insert.returning.then_some(tail),
                 params_before: insert.params_in_rows,
             }),
             returning: false,
@@ -280,6 +280,22 @@ impl Read<'_> {
         self.check_opened_once(Some(&table.name), why)?;
         let together = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
         Ok(self.only_staged(together))
+    }
+
+    /// Rows come back from the stand-in: all must be stored as they are there, with ids of the proxy.
+    fn check_returning(self, insert: &Insert, table: &Table) -> Result<(), Refusal> {
+        let tail = self.tokens.get(insert.tail as usize..).unwrap_or_default();
+        let has_own_ids = matches!(table.placement, Placement::Single(_))
+            && table.definition.columns.iter().any(|c| c.auto_increment);
+        let is_known = !(insert.ignore || insert.on_duplicate.is_some() || has_own_ids);
+        let is_of_row = !tail.iter().any(|t| is_word(self.text, *t, b"SELECT"))
+            && !Traits::of(self.text, tail).of_session()
+            && !self.traits.sets_last_insert_id;
+        if !insert.returning || is_known && is_of_row {
+            return Ok(());
+        }
+        let table = table.name.to_string();
+        Err(InsertError::Returning { table }.into())
     }
 
     /// LOAD DATA LOCAL: a server reads the file into a stand-in, and the rows go on from there.
@@ -307,6 +323,7 @@ impl Read<'_> {
                 replace: load.replace,
                 ignore: !load.replace,
                 on_duplicate: None,
+                returning: None,
                 params_before: 0,
             }),
             returning: false,

@@ -2,6 +2,8 @@
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
+use catalog::TableName;
+use sql::ident::{quote_name, quote_qualified};
 
 impl ServerConn {
     /// Plans that LAST_INSERT_ID() is this.
@@ -19,6 +21,22 @@ impl ServerConn {
         let numbers = rows.into_iter().next().unwrap_or_default();
         let number = |i: usize| numbers.get(i).and_then(|n| n.parse().ok());
         Ok((number(0), number(1)))
+    }
+
+    /// The smallest of these ids that a row has in `column`.
+    pub async fn smallest_stored(
+        &mut self,
+        table: &TableName,
+        column: &str,
+        ids: &[u64],
+    ) -> Result<Option<u64>, ShardError> {
+        let (table, id) = (
+            quote_qualified(&table.database, &table.table),
+            quote_name(column),
+        );
+        let list = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
+        let sql = format!("SELECT MIN({id}) FROM {table} WHERE {id} IN ({list}) LIMIT 1");
+        Ok(self.run_own(&sql).await?.number())
     }
 
     /// What the last statement left as LAST_INSERT_ID().

@@ -2,9 +2,9 @@
 //! temporary tables, user variables, locks and settings, in sessions that follow each other on one pooled
 //! connection of the proxy and on a plain server.
 //!
-//! The same seeds and lengths as for the other random statements.
+//! An ordinary run has 20,000 statements; more are asked for as for the other random statements.
 
-use super::{Rng, seeds, statements};
+use super::{Rng, seeds_or, statements};
 use crate::cluster::{Cluster, connect, plain};
 use crate::compare::{Seen, see};
 use mysql_async::prelude::Queryable;
@@ -241,6 +241,15 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
             expected.shown()
         );
     }
+    here.disconnect().await.unwrap();
+    there.disconnect().await.unwrap();
+    let (mut here, mut there) = (connect(ours).await, connect(theirs).await);
+    free_locks(&mut here, &mut there).await;
+    for c in [&mut here, &mut there] {
+        c.query_drop(format!("DROP DATABASE {database}"))
+            .await
+            .unwrap();
+    }
     (compared, refused)
 }
 
@@ -261,7 +270,7 @@ async fn sessions_that_follow_each_other_agree() {
     let config = ["--workers", "1", "--connections", "16"];
     let cluster = Cluster::start("sessions", 2, &config);
     let (mut compared, mut refused) = (0, 0);
-    for seed in seeds() {
+    for seed in seeds_or(1..81) {
         let one = compare(seed, cluster.port, plain().shard_port).await;
         (compared, refused) = (compared + one.0, refused + one.1);
     }

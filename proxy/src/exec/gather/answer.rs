@@ -3,6 +3,7 @@
 use super::request;
 use super::scratch::Scratch;
 use crate::exec::relay::{RelayEnd, RelayError, RelayOptions, relay};
+use crate::exec::request::Request;
 use crate::exec::{Run, one, user_variables};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::waiting::{spawn_kill, unless_ended};
@@ -12,8 +13,18 @@ use shard::ServerConn;
 
 /// Runs the client's statement on the scratch connection and passes its answer on.
 pub(in crate::exec) async fn answer(s: &mut Session, scratch: &mut Scratch, run: Run<'_>) -> Done {
-    let mut traits = run.plan.traits;
     let request = request::on_copies(s, scratch, run).await?;
+    answer_by(s, scratch, (&request, 0), run).await
+}
+
+/// The same for a request that stands for the statement, of which so many warnings have come before.
+pub(in crate::exec) async fn answer_by(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    (request, warnings_before): (&Request, u16),
+    run: Run<'_>,
+) -> Done {
+    let mut traits = run.plan.traits;
     (traits.session_values, traits.diagnostics) = (false, false);
     let (pool, login) = scratch.origin()?;
     let conn = scratch.conn()?;
@@ -28,6 +39,7 @@ pub(in crate::exec) async fn answer(s: &mut Session, scratch: &mut Scratch, run:
     }
     let options = RelayOptions {
         status_set: run.more | s.status(),
+        warnings_before,
         ..Default::default()
     };
     if traits.writes_user_variables {

@@ -11,6 +11,7 @@ use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use crate::worker::Worker;
+use catalog::ShardId;
 use errors::AvailabilityError;
 use router::plan::merge::MergeRoute;
 use wire::Malformed;
@@ -26,6 +27,8 @@ pub(super) struct Merge<'s> {
     streams: &'s mut Streams,
     /// The keys of the row that each stream is at; `None` at its end.
     heads: Vec<Option<Vec<Value>>>,
+    /// Which streams had a row of the order so far.
+    used: Vec<bool>,
     status: u16,
     writer: Option<ResultWriter>,
     /// The client has something of the answer.
@@ -52,6 +55,7 @@ impl<'s> Merge<'s> {
             io,
             info: &client.info,
             branches,
+            used: vec![false; streams.len()],
             heads: vec![None; streams.len()],
             streams,
             status,
@@ -112,6 +116,14 @@ impl<'s> Merge<'s> {
         }
         self.begin(&fit);
         self.writer.take().ok_or(End::Unfit)
+    }
+
+    /// Shards of which no row was needed.
+    pub(super) fn unused(&self) -> Vec<ShardId> {
+        (0..self.used.len())
+            .filter(|n| !self.used[*n])
+            .map(|n| self.streams.get(n).0)
+            .collect()
     }
 
     /// Rows of one shard after those of another.
@@ -295,6 +307,7 @@ impl<'s> Merge<'s> {
 
     /// Sends the row that a stream is at, without the columns that were added.
     async fn pass(&mut self, fit: &Fit, n: usize) -> Result<(), End> {
+        self.used[n] = true;
         self.seen += 1;
         if self.seen <= self.offset {
             return Ok(());

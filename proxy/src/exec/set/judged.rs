@@ -3,7 +3,7 @@
 use super::text::{ServerText, is_proxys, value_text};
 use super::{characteristics, on_server, tracking};
 use crate::exec::Run;
-use crate::session::allowed::{check_size, refuse_unsafe};
+use crate::session::allowed::{check_size, keeps_texts, refuse_unsafe};
 use crate::session::outcome::Conditions;
 use crate::session::{Session, Stop};
 use shard::Settings;
@@ -109,6 +109,10 @@ async fn adopt(
             conn.state_is_known();
         }
         conn.settings = before;
+        if keeps_texts(&after) {
+            // What it has kept meanwhile is not for other sessions.
+            conn.state_is_doubtful();
+        }
         return Err(stop);
     }
     Ok(after)

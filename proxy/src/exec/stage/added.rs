@@ -2,12 +2,13 @@
 
 use super::changing::{Changing, Told, counted};
 use super::place::{Cell, cells, put_row, shards_of};
+use super::returned;
 use super::writer::{Options, Statement, Sum, Writer};
 use crate::exec::gather::scratch::{Scratch, quoted};
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::exec::write::{Duplicates, now_text};
-use crate::exec::{Run, insert};
+use crate::exec::{Run, insert, stored_id};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
@@ -44,6 +45,8 @@ pub(super) async fn write(
     told: &mut Told,
 ) -> Result<(), Stop> {
     let mut ids = ids(s, scratch, one).await?;
+    let given = ids.as_ref().and_then(|ids| ids.given.clone());
+    let drawn = given.as_ref().map_or(&[][..], |ids| ids.as_slice());
     let tail = tail(added, run);
     let settings = client_settings(&s.worker, &s.client);
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
@@ -80,6 +83,19 @@ pub(super) async fn write(
     let is_load = run.plan.traits.loads;
     for sum in sums {
         tell(told, sum, ids.as_ref(), (counts_itself, is_load));
+    }
+    let is_whole = is_load && told.ok.affected_rows == drawn.len() as u64 && told.ok.warnings == 0;
+    if (added.ignore || added.on_duplicate.is_some()) && !drawn.is_empty() && !is_whole {
+        let shards = one
+            .table
+            .sharding()
+            .map_or(counted.as_slice(), |s| s.shards());
+        let said = (&mut told.ok, &mut told.diagnostics);
+        told.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
+        told.ok.last_insert_id = told.insert_id.filter(|_| !is_load).unwrap_or(0);
+    }
+    if added.returning.is_some() {
+        returned::put_ids(scratch, one, drawn, s.client.settings.zero_is_value).await?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The tables that a write on copies changes, and what its client gets.
 
 use crate::exec::gather::scratch::Scratch;
+use crate::exec::request::Request;
 use crate::session::diagnostics::Diagnostics;
 use catalog::{Catalog, Placement, ShardId, Table};
 use schema::target::TargetShadow;
@@ -22,8 +23,8 @@ pub(super) struct Told {
     /// LAST_INSERT_ID(), if the statement changes it.
     pub insert_id: Option<u64>,
     pub bytes: usize,
-    /// With the rows that the client gets.
-    pub scratch: Option<Scratch>,
+    /// With the rows that the client gets, and what reads them.
+    pub scratch: Option<(Scratch, Request)>,
 }
 
 /// Of a table that is the same on every shard, one counts.

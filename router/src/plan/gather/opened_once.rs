@@ -1,14 +1,16 @@
 //! A statement that opens each copy once. MySQL opens a temporary table only once in a statement ("Can't
 //! reopen table"): each further use of a table has a copy of its own.
 
+mod with;
+
 use crate::analyze::Analysis;
 use crate::analyze::block::{BlockId, BlockKind, Place, QueryId};
-use crate::analyze::instance::{Relation, TableInstance, TableInstanceId};
+use crate::analyze::instance::TableInstance;
 use crate::plan::{PlanContext, rows};
 use catalog::TableName;
 use sql::ident::{name_of, quote_name, quote_qualified};
 use sql::splice::Splices;
-use sql::{Op, Token, TokenKind, TokenRange};
+use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 
 /// Copies that a statement may need besides the first of each table.
 const COPIES_MAX: usize = 32;
@@ -43,7 +45,18 @@ pub fn opened_once(
     let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, body, p));
     let known = |a: &&Analysis<'_>| a.is_understood && a.doubt.is_none();
     match analysis.as_ref().filter(known) {
-        Some(a) => Uses { a, text, tables }.opened_once(added),
+        Some(a) => {
+            let uses = Uses { a, text, tables };
+            let Some(text) = uses.with_one_use_apart()? else {
+                return uses.opened_once(added);
+            };
+            let lexed = Lexed::new(&text, ctx.mode, ctx.flavor).map_err(|_| with::TWICE)?;
+            let once = opened_once(ctx, (&text, &lexed.tokens), tables, added)?;
+            Ok(once.or(Some(OpenedOnce {
+                text,
+                copies: Vec::new(),
+            })))
+        }
         None if is_named_once(text, tokens, tables) => Ok(None),
         None => Err("its syntax is not known well enough to tell which tables it reads twice"),
     }
@@ -75,7 +88,6 @@ struct Uses<'s, 'a> {
 
 impl Uses<'_, '_> {
     fn opened_once(&self, added: Option<&TableName>) -> Result<Option<OpenedOnce>, &'static str> {
-        self.check_with()?;
         let is_change = self.is_change();
         let mut is_open: Vec<bool> = self.tables.iter().map(|t| Some(t) == added).collect();
         let (mut splices, mut copies) = (Splices::default(), Vec::new());
@@ -170,42 +182,6 @@ impl Uses<'_, '_> {
             splices.replace(range.end..range.end, format!(" AS {}", quote_name(name)));
         }
         Ok(())
-    }
-
-    /// MySQL reads a query of WITH anew for each of its uses, and its tables with it. Written down several
-    /// times, it could give other rows each time.
-    fn check_with(&self) -> Result<(), &'static str> {
-        for (q, query) in self.a.queries.iter().enumerate() {
-            for n in 0..query.ctes.len() {
-                let uses = self.a.instances.iter().enumerate();
-                let uses = uses.filter(|(i, _)| self.is_use(*i, (q, n)) && !self.is_in(*i, (q, n)));
-                if uses.count() > 1 && self.reads_copies((q, n)) {
-                    return Err("MySQL cannot read copies for a query of WITH that is used twice");
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn is_use(&self, i: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
-        matches!(self.a.instances[i].relation, Relation::Cte(query, at) if (query, at) == (q, n))
-    }
-
-    /// True if an instance stands in a query of WITH.
-    fn is_in(&self, i: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
-        let of_with = self.a.queries[q].ctes[n].query;
-        self.around(self.a.instances[i].block)
-            .any(|query| Some(query) == of_with)
-    }
-
-    fn reads_copies(&self, with: (QueryId, usize)) -> bool {
-        let mut inside = (0..self.a.instances.len()).filter(|i| self.is_in(*i, with));
-        // Another query of WITH may read some.
-        inside.any(|i| {
-            let instance = &self.a.instances[i];
-            let is_other = matches!(instance.relation, Relation::Cte(..)) && !self.is_use(i, with);
-            is_other || self.number(instance).is_some()
-        })
     }
 
     /// The queries that a block stands in, innermost first.

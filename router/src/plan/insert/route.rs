@@ -56,6 +56,8 @@ pub struct InsertRoute {
     pub insert_id: Option<u64>,
     /// Behind the columns of RETURNING stands the id of each row.
     pub returns_ids: bool,
+    /// Of several rows with generated ids some may be there already: which ids are stored is looked up.
+    pub may_skip_ids: bool,
 }
 
 impl InsertPlan {
@@ -170,13 +172,20 @@ impl InsertPlan {
             replicated,
             insert_id: insert_id.filter(|_| self.row_count() > 1),
             returns_ids: self.returns_ids(ids),
+            may_skip_ids: self.may_leave_ids(ids)
+                && self.row_count() > 1
+                && !self.traits.writes_user_variables
+                && !self.traits.stored_code,
         })
     }
 
     /// True if only the ids of the rows that come back say which of them are new.
     pub(super) fn returns_ids(&self, ids: &RowIds) -> bool {
-        let may_be_old = self.insert.ignore || self.insert.on_duplicate.is_some();
-        self.insert.returning && may_be_old && ids.generate > 0
+        self.insert.returning && self.may_leave_ids(ids)
+    }
+
+    fn may_leave_ids(&self, ids: &RowIds) -> bool {
+        (self.insert.ignore || self.insert.on_duplicate.is_some()) && ids.generate > 0
     }
 
     /// Looks at the keys of all rows, so that texts whose places are not known yet are noted.

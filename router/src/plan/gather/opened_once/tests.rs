@@ -103,6 +103,15 @@ fn further_uses_have_their_own_copy() {
 }
 
 #[test]
+fn each_use_of_with_has_a_query_of_its_own() {
+    assert_eq!(
+        text("WITH c AS (SELECT a FROM t) SELECT * FROM c x JOIN c", None),
+        "WITH c AS (SELECT a FROM t), __shardwright_with_1 AS (SELECT a FROM `d`.`__shardwright_copy_0` AS \
+         `t`) SELECT * FROM c x JOIN __shardwright_with_1 AS `c`"
+    );
+}
+
+#[test]
 fn what_changes_keeps_its_name() {
     let new = text(
         "DELETE t FROM (SELECT MIN(a) k FROM t) m JOIN t ON t.a > m.k",
@@ -125,8 +134,8 @@ fn what_changes_keeps_its_name() {
 #[test]
 fn what_would_differ_is_refused() {
     for sql in [
-        "WITH c AS (SELECT a FROM t) SELECT * FROM c x JOIN c y",
-        "WITH c AS (SELECT a FROM t), e AS (SELECT a FROM c) SELECT * FROM e x JOIN e y",
+        "WITH c AS (SELECT a FROM t WHERE RAND() < 0.5) SELECT * FROM c x JOIN c y",
+        "WITH c AS (SELECT a FROM t WHERE a > ?), e AS (SELECT a FROM c) SELECT * FROM e x JOIN e y",
         "WITH T AS (SELECT a FROM t) SELECT COUNT(*) FROM T JOIN t",
         "UPDATE t x JOIN t y ON x.a = y.b SET x.a = 1",
         "SELECT a FROM t WHERE MAGIC a FROM t",

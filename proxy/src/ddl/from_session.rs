@@ -1,0 +1,132 @@
+//! CREATE TABLE ... SELECT whose query needs the session's own connection: it reads temporary tables, or
+//! assigns user variables. That connection may make no permanent table. So the statement runs there for a
+//! temporary one, once, and the new table gets its definition and its rows.
+
+use super::check::check_definition;
+use super::from_query::{create, drop_unfilled, is_of_one_shard, parts_of};
+use super::{Change, answer};
+use crate::exec::temporary::quoted;
+use crate::exec::{Run, one, transaction, user_variables};
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::{Done, Outcome, Session, Stop};
+use catalog::ShardId;
+use sql::Op;
+use sql::cursor::Cursor;
+use sql::ddl::CreateTable;
+use sql::ident::{quote_name, quote_qualified};
+use wire::reply::OkPacket;
+
+/// The temporary table.
+const INTERIM: &str = "__shardwright_new";
+
+/// Runs it on the session's connection to `home`; `None` unless the new table and all others are there.
+pub(super) async fn run(
+    s: &mut Session,
+    t: &CreateTable,
+    home: ShardId,
+    run: Run<'_>,
+) -> Option<Done> {
+    let (parts, at) = parts_of(s, t, run)?;
+    let name = &parts.name;
+    if run.catalog.default_shard(Some(&name.database)) != Some(home)
+        || run.catalog.tables.contains_key(name)
+        || !is_of_one_shard(s, t, (name, at), run)
+        || run.plan.traits.of_session()
+        || run.plan.traits.named_locks
+        || s.branches.locked().next().is_some()
+    {
+        return None;
+    }
+    let interim = quote_qualified(&name.database, INTERIM);
+    let text = format!("CREATE TEMPORARY TABLE {interim} {}", behind_name(s, run)?);
+    let made = async {
+        check_definition(run, false)?;
+        transaction::commit_all(s).await?;
+        let (ok, warnings) = run_query(s, home, &text, run).await?;
+        let insert_id = s.branches.held(home)?.conn()?.last_insert_id().await?;
+        let copied = copy(s, t, (home, &interim), run).await;
+        s.branches
+            .held(home)?
+            .clean()?
+            .drop_temporary_tables(&[interim])
+            .await?;
+        transaction::commit_all(s).await?;
+        copied.map(|()| Outcome {
+            insert_id,
+            ..answer(s, ok, warnings, run)
+        })
+    };
+    Some(made.await)
+}
+
+/// The text behind the name of the new table.
+fn behind_name<'t>(s: &Session, run: Run<'t>) -> Option<&'t str> {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    while !c.eat("TABLE") {
+        c.next()?;
+    }
+    c.eat_all(&["IF", "NOT", "EXISTS"]);
+    c.name()?;
+    if c.eat_op(Op::Dot) {
+        c.name()?;
+    }
+    let end = run.lexed.tokens.get(c.index - 1)?.end as usize;
+    std::str::from_utf8(&run.text[end..]).ok()
+}
+
+async fn run_query(
+    s: &mut Session,
+    home: ShardId,
+    text: &str,
+    run: Run<'_>,
+) -> Result<(OkPacket, Diagnostics), Stop> {
+    let branch = s.branches.acquire(&s.worker, &s.client, home, true).await?;
+    branch.pins.temporary_tables = true;
+    branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
+    let ok = one::ask(s, home, text)
+        .await
+        .map(|a| a.ok.unwrap_or_default());
+    let warnings = diagnostics::fetch(s.branches.held(home)?.clean()?).await?;
+    user_variables::take_over(s, home, &user_variables::named(run)).await?;
+    let ok = ok?;
+    let ok = OkPacket {
+        affected_rows: ok.affected_rows,
+        last_insert_id: ok.last_insert_id,
+        info: ok.info,
+        ..OkPacket::default()
+    };
+    Ok((ok, warnings))
+}
+
+/// Makes the new table like the temporary one, and with its rows.
+async fn copy(
+    s: &mut Session,
+    t: &CreateTable,
+    (home, interim): (ShardId, &str),
+    run: Run<'_>,
+) -> Result<(), Stop> {
+    let conn = s.branches.held(home)?.conn()?;
+    let definition = schema::with_backticks(conn.table_definition(interim).await?);
+    let definition = definition.find('(').map_or("", |at| &definition[at..]);
+    let table = quoted(&t.table);
+    create(s, &format!("CREATE TABLE {table} {definition}"), run).await?;
+    let (_, made) = Change::of(s).table(&t.table)?;
+    let stored = made
+        .definition
+        .columns
+        .iter()
+        .filter(|c| c.generated.is_none());
+    let columns = stored
+        .map(|c| quote_name(&c.name))
+        .collect::<Vec<_>>()
+        .join(", ");
+    let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {interim}");
+    if let Err(e) = one::ask(s, home, &insert).await {
+        s.check_after_error(&[home]).await;
+        drop_unfilled(s, t).await;
+        return Err(e.into());
+    }
+    // Without autocommit it has begun a transaction.
+    s.branches.release_idle();
+    Ok(())
+}

@@ -1,0 +1,83 @@
+//! LAST_INSERT_ID() after INSERT IGNORE or an upsert of several rows: the first id of a row that is new.
+//!
+//! Shards get the ids with the rows, and do not say which rows they kept. No other statement has these ids,
+//! so they are looked up: beside the session's transaction, whose snapshot and locks stay what they are, and
+//! without waiting for its COMMIT.
+
+use crate::session::Session;
+use crate::session::diagnostics::Diagnostics;
+use catalog::{ShardId, Table};
+use shard::{Settings, ShardError};
+use wire::reply::OkPacket;
+
+/// Ids in one query.
+const IDS_MAX: usize = 1_000;
+/// ER_UNKNOWN_ERROR.
+const UNSURE_CODE: &str = "1105";
+
+/// The first of the drawn ids, which ascend, that a row has; `ok` and `warnings` are of the statement. Where
+/// that cannot be found out it is the first, with a warning: the rows are written.
+pub(super) async fn first(
+    s: &mut Session,
+    (table, shards): (&Table, &[ShardId]),
+    drawn: &[u64],
+    (ok, warnings): (&mut OkPacket, &mut Diagnostics),
+) -> Option<u64> {
+    let all_new = format!("Records: {}  Duplicates: 0 ", ok.affected_rows);
+    if ok.affected_rows == 0 || ok.info.starts_with(all_new.as_bytes()) {
+        return drawn.first().copied().filter(|_| ok.affected_rows > 0);
+    }
+    look_up(s, table, shards, drawn).await.unwrap_or_else(|_| {
+        let text = "LAST_INSERT_ID() may be the id of a row that was left out: the table could not be read";
+        warnings.warn(UNSURE_CODE, text.to_string());
+        ok.warnings = ok.warnings.saturating_add(1);
+        drawn.first().copied()
+    })
+}
+
+async fn look_up(
+    s: &mut Session,
+    table: &Table,
+    shards: &[ShardId],
+    drawn: &[u64],
+) -> Result<Option<u64>, ShardError> {
+    let Some(id) = &table.auto_increment else {
+        return Ok(None);
+    };
+    let mut settings = Settings::default();
+    let mariadb = s.worker.flavor.get().mariadb;
+    settings.set(
+        if mariadb {
+            "tx_isolation"
+        } else {
+            "transaction_isolation"
+        },
+        "'READ-UNCOMMITTED'",
+    );
+    // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
+    settings.set("lock_wait_timeout", "1");
+    let settings = s.worker.intern(settings);
+    for ids in drawn.chunks(IDS_MAX) {
+        let mut found = Vec::new();
+        for &shard in shards {
+            let mut lease;
+            let conn = match s.branches.get(shard).filter(|b| b.pins.locked_tables) {
+                Some(branch) => branch.conn()?,
+                None => {
+                    lease = s
+                        .worker
+                        .pool(shard)?
+                        .lease(s.client.class, &settings, None)
+                        .await?;
+                    lease.conn()?.plan_session(&settings, None);
+                    lease.conn()?
+                }
+            };
+            found.extend(conn.smallest_stored(&table.name, &id.column, ids).await?);
+        }
+        if let Some(first) = found.into_iter().min() {
+            return Ok(Some(first));
+        }
+    }
+    Ok(None)
+}

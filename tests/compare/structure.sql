@@ -1,0 +1,41 @@
+-- Changes of structure that concern the session's own connections.
+CREATE TABLE one (id INT PRIMARY KEY, n INT)
+CREATE TABLE many (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
+CREATE TABLE other (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
+CREATE TABLE same (id INT PRIMARY KEY, n INT) COMMENT 'shard by reference'
+INSERT INTO many VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+ANALYZE TABLE many, same
+CHECK TABLE many, same
+OPTIMIZE TABLE many
+
+LOCK TABLES one WRITE, many WRITE, same WRITE
+ALTER TABLE one ADD m INT NOT NULL DEFAULT 3, MODIFY n BIGINT
+ALTER TABLE many ADD m INT DEFAULT 7
+ALTER TABLE other ADD m INT
+CREATE INDEX by_m ON many (m)
+INSERT INTO many VALUES (5, 5, 5), (6, 6, 6), (7, 7, 7)
+SELECT * FROM many ORDER BY id
+CHECKSUM TABLE many
+DROP INDEX by_m ON many
+TRUNCATE TABLE many
+DROP TABLE same
+CREATE TEMPORARY TABLE mine (id INT PRIMARY KEY, w VARCHAR(9))
+UNLOCK TABLES
+-- The connection that had the locks is still the session's.
+INSERT INTO many VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3), (4, 4, 4)
+SELECT * FROM many ORDER BY id
+SHOW CREATE TABLE one
+DROP TEMPORARY TABLE mine
+
+SET STATEMENT max_statement_time = 60 FOR CREATE PROCEDURE two() BEGIN DO 1; SELECT @@lock_wait_timeout = 7; END
+SET STATEMENT lock_wait_timeout = 7 FOR CALL two()
+CALL two()
+SET STATEMENT foreign_key_checks = 0 FOR CREATE TABLE child (id INT PRIMARY KEY REFERENCES later (id))
+SET STATEMENT max_statement_time = 60 FOR SHOW TABLES
+SET STATEMENT max_statement_time = 60 FOR BEGIN
+SET STATEMENT max_statement_time = 60 FOR COMMIT
+
+CREATE SEQUENCE numbers
+RENAME TABLE numbers TO figures
+DO NEXTVAL(figures)
+DROP TABLE figures

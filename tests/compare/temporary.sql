@@ -1,0 +1,18 @@
+-- Tables that are made from what one connection alone has.
+SET @i = 0
+CREATE TABLE counted AS SELECT @i := @i + 1 AS i FROM (SELECT 1 UNION SELECT 2) two
+SELECT @i, i FROM counted
+CREATE TEMPORARY TABLE mine (id INT PRIMARY KEY, w VARCHAR(9))
+INSERT INTO mine VALUES (1, 'a'), (2, 'b'), (3, 'b')
+ALTER TABLE mine RENAME TO own
+CREATE TABLE kept (n INT AUTO_INCREMENT PRIMARY KEY, twice INT AS (id * 2)) SELECT * FROM own
+SELECT LAST_INSERT_ID()
+SELECT * FROM kept
+CREATE TABLE failed (UNIQUE (w)) SELECT * FROM own
+SELECT * FROM failed
+SET autocommit = 0
+CREATE TABLE IF NOT EXISTS fewer (UNIQUE (w)) IGNORE SELECT * FROM temporary.own
+SHOW WARNINGS
+ROLLBACK
+SHOW CREATE TABLE fewer
+SELECT * FROM fewer
