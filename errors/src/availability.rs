@@ -53,6 +53,12 @@ area! {
         "all {max} connections of this worker to shard {shard} are in use, and none became free within \
          {waited_ms} ms (pool.wait_ms); {waiting} statements are waiting";
 
+    /// Other sessions of the same user hold them, by transactions or by long statements.
+    UserShareExhausted { user: String, shard: String, max: usize }
+        = ER_USER_LIMIT_REACHED, Unavailable, Later:
+        "User {user} holds {max} connections of this worker to shard {shard}, as many as one user may \
+         (pool.connections_per_user_percent), and none became free within pool.wait_ms";
+
     /// Its server sent what no MySQL server sends. The connection is closed.
     ProtocolBroken { shard: String, what: String } = ER_UNKNOWN_ERROR, Internal, AfterCheck:
         "shard {shard} broke the protocol: {what}";

@@ -23,6 +23,16 @@ area! {
     WrongArguments { detail: String } = ER_WRONG_ARGUMENTS, Mistake, No:
         "Incorrect arguments to mysqld_stmt_execute: {detail}";
 
+    /// The pieces of COM_STMT_SEND_LONG_DATA for one parameter count together. The statement did not run.
+    LongDataTooLarge { parameter: u16, max: usize } = ER_UNKNOWN_ERROR, Mistake, No:
+        "Parameter {parameter} of the prepared statement, which was sent as long data, is longer than \
+         'max_allowed_packet' ({max} bytes; proxy.max_allowed_packet_bytes)";
+
+    /// Long data takes memory until its statement is executed, reset or closed. The statement did not run.
+    LongDataNoRoom { bytes: usize, used: usize, max: usize } = ER_OUT_OF_RESOURCES, Unavailable, Later:
+        "no room for {bytes} bytes of long data: statements of all clients hold {used} of {max} \
+         (proxy.client_buffers_bytes); send it again later";
+
     /// Dynamic SQL inside of dynamic SQL, several statements in one text, or EXECUTE IMMEDIATE over
     /// MySQL.
     NestedDynamic = ER_UNSUPPORTED_PS, Unsupported, No:

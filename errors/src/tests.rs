@@ -50,7 +50,7 @@ macro_rules! numbers {
     };
 }
 
-numbers!(u8, u32, u64, usize);
+numbers!(u8, u16, u32, u64, usize);
 
 /// Words of the house that a client cannot know, or that stand for a clearer one.
 const NOT_IN_TEXTS: [&str; 9] = [

@@ -1,5 +1,5 @@
-//! One budget for what clients send: the bytes of long statements, and what compressed ones come to, of all
-//! sessions together.
+//! One budget for what clients send: the bytes of long statements and long data, and what compressed ones
+//! come to, of all sessions together.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -80,9 +80,15 @@ impl BufferShare {
 
     /// The buffers are small again.
     pub(crate) fn give_back(&mut self) {
-        let held = std::mem::take(&mut self.held);
-        if held > 0 {
-            self.budget.used.fetch_sub(held, Ordering::Relaxed);
+        self.shrink_to(0);
+    }
+
+    /// The buffers have no more than this many bytes.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        let spare = self.held.saturating_sub(bytes);
+        if spare > 0 {
+            self.held = bytes;
+            self.budget.used.fetch_sub(spare, Ordering::Relaxed);
         }
     }
 }

@@ -24,8 +24,8 @@ pub struct ProxyConfig {
     pub max_allowed_packet_bytes: usize,
     /// Client connections of one user at once; 0 leaves them to `max_connections`.
     pub connections_per_user_max: usize,
-    /// Bytes of statements that come in, longer than 64 KiB each, of all clients together; what compressed
-    /// ones come to is counted before it is unpacked.
+    /// Bytes of statements and long data that come in, beyond 64 KiB a session, of all clients together; what
+    /// compressed ones come to is counted before it is unpacked.
     pub client_buffers_bytes: usize,
     /// Time for a client to log in.
     pub handshake_timeout_ms: u64,
@@ -99,6 +99,9 @@ impl Default for ProxyConfig {
 pub struct PoolConfig {
     /// Connections to each shard, of all workers together.
     pub connections_per_shard: usize,
+    /// How many of them the sessions of one user may hold for transactions, pinned state and running
+    /// statements, in percent. Pipelines are for all.
+    pub connections_per_user_percent: usize,
     /// Statements of one worker that may wait for a connection to one shard.
     pub waiters_max: usize,
     /// How long a statement waits for a connection before error 1040.
@@ -188,6 +191,7 @@ impl Default for PoolConfig {
     fn default() -> Self {
         Self {
             connections_per_shard: 64,
+            connections_per_user_percent: 100,
             waiters_max: 100_000,
             wait_ms: 10_000,
             slow_client_ms: 5_000,

@@ -2,7 +2,6 @@
 
 pub(crate) mod account;
 mod alter;
-mod check;
 mod counter;
 mod create;
 mod define;
@@ -16,6 +15,7 @@ mod kept;
 mod like;
 mod maintain;
 mod on_shard;
+mod put_back;
 mod read_again;
 mod references;
 mod rehearsal;

@@ -40,7 +40,7 @@ impl Default for MayChange {
 }
 
 impl MayChange {
-    fn of(planned: &Planned, text: &[u8], lexed: &Lexed) -> Self {
+    pub(crate) fn of(planned: &Planned, text: &[u8], lexed: &Lexed) -> Self {
         let all = planned.tables.iter();
         let tables: Rc<[TableName]> = match (&planned.plan, &planned.statement) {
             (Plan::Insert(i), _) => Rc::from([i.table.name.clone()]),

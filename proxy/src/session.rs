@@ -14,6 +14,7 @@ mod described;
 pub(crate) mod diagnostics;
 mod kept;
 mod lock_waits;
+pub(crate) mod long_data;
 mod measured;
 pub(crate) mod outcome;
 pub(crate) mod settings;

@@ -20,6 +20,7 @@ pub(crate) mod shards;
 pub(crate) mod status;
 pub(crate) mod transactions;
 pub(crate) mod unsupported;
+pub(crate) mod variables;
 pub(crate) mod virtual_tables;
 
 use crate::exec::Run;

@@ -34,6 +34,7 @@ async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
         },
         Plan::List(list) => Box::pin(show::list::run(s, list, run)).await,
         Plan::Databases(shard) => Box::pin(show::databases::run(s, *shard, run)).await,
+        Plan::Variables(shard) => Box::pin(show::variables::run(s, *shard, run)).await,
         Plan::Definition(shard, table) => {
             Box::pin(show::definition::run(s, (*shard, table), run)).await
         }

@@ -10,6 +10,7 @@ mod open_pipeline;
 mod pipelines;
 mod pools;
 pub(crate) mod texts;
+mod user_shares;
 
 use self::in_use::InUse;
 use self::kept_tables::KeptTables;
@@ -52,6 +53,7 @@ pub(crate) struct Worker {
     /// The version of the shards' accounts and addresses that the pools are for.
     pools_of: Cell<u64>,
     pipelines: Pipelines,
+    pub user_shares: user_shares::UserShares,
     /// How its thread is scheduled.
     pub batching: batching::Batching,
     /// Plans by digest.
@@ -103,6 +105,7 @@ impl Worker {
             lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
             pools_of: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
+            user_shares: user_shares::UserShares::new(shared.pool.connections_per_user_percent),
             batching: batching::Batching::new(shared.config.batch_from_statements),
             plans: RefCell::new(PlanCache::new(plan_bytes)),
             long_groups: RefCell::default(),
@@ -199,6 +202,7 @@ impl Worker {
         let idle_ms = self.shared.config.idle_timeout_s.saturating_mul(1000);
         self.shared.registry.end_idle(self.index, idle_ms);
         self.close_idle_connections();
+        self.user_shares.forget_unused();
         self.publish_counts();
     }
 

@@ -64,6 +64,8 @@ pub enum Plan {
     /// SHOW CREATE PROCEDURE and the like: a shard answers, which shows a body to few.
     /// The name is that of the routine's database.
     Routine(ShardId, Option<String>),
+    /// SHOW VARIABLES of the session: a shard answers, and those that the proxy keeps are put in.
+    Variables(ShardId),
     /// SHOW CREATE TABLE: a shard answers, and the table's sharding rule is added.
     Definition(ShardId, Arc<Table>),
     /// It names a table that the catalog does not know: it runs if the session has a temporary one.

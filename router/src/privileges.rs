@@ -43,7 +43,7 @@ const OWN_SCHEMAS: &str = "the server's own schemas";
 const FILES: &str = "files on a server's machine";
 
 /// Tables of information_schema that show what other users do or have.
-const TELLTALE: [&str; 11] = [
+const OF_OTHER_USERS: [&str; 11] = [
     "PROCESSLIST",
     "USER_PRIVILEGES",
     "SCHEMA_PRIVILEGES",
@@ -98,6 +98,15 @@ impl RequiredPrivileges {
             Privilege::Enter(database) => !user.may_enter(database),
             Privilege::Server(_) => !user.is_admin(),
         })
+    }
+
+    /// What a change of structure needs if its tables turn out to be temporary ones.
+    pub fn of_temporary_tables(&self) -> Self {
+        let lesser = |need: &Privilege| match need {
+            Privilege::In(Right::Ddl, database) => Privilege::In(Right::Write, database.clone()),
+            other => other.clone(),
+        };
+        Self(self.0.iter().map(lesser).collect())
     }
 
     fn add(&mut self, need: Privilege) {
@@ -377,7 +386,7 @@ impl Reader<'_> {
             self.server("a database that only a shard knows");
         }
         if information_schema {
-            self.telltale();
+            self.tables_of_other_users();
         }
         // Names that the catalog does not know stand for tables of the current database.
         if self.names.tables.is_empty()
@@ -414,13 +423,13 @@ impl Reader<'_> {
             .any(|w| is_word(self.text, t, w.as_bytes()))
     }
 
-    fn telltale(&mut self) {
+    fn tables_of_other_users(&mut self) {
         let names = self.tokens.iter().filter_map(|t| name_of(self.text, *t));
-        let tells = |name: &String| {
+        let shows_others = |name: &String| {
             let begins = name.chars().take(7).collect::<String>();
-            may_be(&begins, "INNODB_") || TELLTALE.iter().any(|t| may_be(name, t))
+            may_be(&begins, "INNODB_") || OF_OTHER_USERS.iter().any(|t| may_be(name, t))
         };
-        if names.into_iter().any(|n| tells(&n)) {
+        if names.into_iter().any(|n| shows_others(&n)) {
             self.server("tables that show what other users do");
         }
     }

@@ -9,6 +9,7 @@ pub mod key;
 mod quoting;
 pub mod read;
 mod redefine;
+pub mod reverse;
 pub mod rule;
 pub mod server_changes;
 pub mod shadow;

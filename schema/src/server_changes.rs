@@ -1,7 +1,6 @@
 //! What would let a server change a sharding key by itself: the row would stay where its old key placed it.
 //! (A key column that the server computes or updates is no key at all: `key.rs`.)
 
-use catalog::SameName;
 use catalog::definition::{Action, ForeignKey, TableDefinition, Trigger};
 use catalog::{Catalog, Placement, Sharding, TableName};
 use errors::RuleObstacle;
@@ -82,7 +81,7 @@ pub fn check_trigger(
     if let Some(column) = of_row.sets.iter().find(is_key).cloned() {
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
     }
-    let is_id = |c: &&catalog::definition::Column| c.auto_increment && uses_id(t, &c.name);
+    let is_id = |c: &&catalog::definition::Column| c.auto_increment && t.uses_id(&c.name);
     match definition.columns.iter().find(is_id) {
         Some(id) => Err(RuleObstacle::TriggerUsesId {
             trigger,
@@ -90,16 +89,6 @@ pub fn check_trigger(
         }),
         None => Ok(()),
     }
-}
-
-/// True if a trigger would see another value in a column of ids than on one server, or give one that is
-/// there on another shard.
-pub fn uses_id(t: &Trigger, column: &str) -> bool {
-    let is_it = |c: &String| c.is_name(column);
-    t.of_row.as_ref().is_some_and(|of_row| {
-        of_row.sets.iter().any(is_it)
-            || t.event == "BEFORE INSERT" && of_row.reads.iter().any(is_it)
-    })
 }
 
 /// The same for one foreign key of a sharded table.

@@ -39,3 +39,10 @@ CREATE SEQUENCE numbers
 RENAME TABLE numbers TO figures
 DO NEXTVAL(figures)
 DROP TABLE figures
+
+-- What counts or draws from row to row does so over all shards.
+SELECT id, ROWNUM() FROM many
+SELECT id, RAND(7) FROM many
+UPDATE many SET n = ROWNUM()
+DELETE FROM many WHERE ROWNUM() <= 1
+SELECT * FROM many ORDER BY id

@@ -527,6 +527,22 @@ fn clients_are_told_of_settings_that_drivers_decode_by() {
 }
 
 #[test]
+fn what_is_tracked_for_the_proxy_is_not_shown() {
+    same(CAPABILITIES, |r, said| {
+        for text in [
+            "SHOW VARIABLES LIKE 'session_track%'",
+            "SET session_track_system_variables = 'sql_mode', session_track_schema = OFF",
+            "SHOW SESSION VARIABLES WHERE Variable_name LIKE 'session_track_s%'",
+        ] {
+            r.send(0, &query(text));
+            // The rows: the ends say whether an index was used.
+            let packets = r.answer(Expect::Result, CAPABILITIES).into_iter().skip(4);
+            said.push(packets.filter(|(_, p)| p[0] != 0xfe).collect());
+        }
+    });
+}
+
+#[test]
 fn what_is_not_there_is_said_as_a_server_says_it() {
     let texts = [
         "DESCRIBE nowhere.t",

@@ -4,6 +4,7 @@
 use crate::cluster::{Cluster, connect_as};
 use crate::configured::{Configured, servers_of};
 use crate::logins::{PASSWORD, users};
+use crate::pipelines::counter;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::process::Command;
@@ -119,7 +120,7 @@ impl Place {
         assert!(started.elapsed() < Duration::from_secs(5));
     }
 
-    /// Everything works, and no connection is taken that nobody uses.
+    /// Both shards take changes again.
     async fn all_is_well(&self) {
         let until = Instant::now() + PATIENCE;
         let [one, two] = self.keys;
@@ -132,6 +133,19 @@ impl Place {
             }
             assert!(Instant::now() < until, "{done:?}");
             tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// No connection is taken that no session uses.
+    async fn pools_are_free(&self) {
+        let until = Instant::now() + PATIENCE;
+        for shard in ["s1", "s2"] {
+            let name =
+                format!("shardwright_shard_connections{{shard=\"{shard}\",state=\"leased\"}}");
+            while counter(self.proxy.admin, &name).await > 0 {
+                assert!(Instant::now() < until, "connections to {shard} stay taken");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
         }
     }
 
@@ -243,6 +257,7 @@ async fn what_waits_for_a_frozen_shard_is_given_up() {
         .await;
         assert_eq!(code, None, "the session goes on");
     }
+    place.pools_are_free().await;
     place.stop();
 }
 
@@ -313,6 +328,7 @@ async fn every_wait_for_a_frozen_shard_has_a_limit() {
     assert!(seen.contains(&Some(1429)), "{seen:?}");
     drop(frozen);
     place.all_is_well().await;
+    place.pools_are_free().await;
     place.stop();
 }
 
@@ -370,6 +386,46 @@ async fn kill_and_leaving_end_the_waits_for_a_frozen_shard() {
             place.all_is_well().await;
         }
     }
+    place.pools_are_free().await;
+    place.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_on_two_shards_that_was_ended_stays_undone_after_the_thaw() {
+    let pool = "down_after_ms = 600000\nkill_timeout_ms = 1000\ncommit_timeout_ms = 600000\n\
+                ping_timeout_ms = 600000\nconnect_timeout_ms = 1000";
+    let place = Place::new("two-shards", pool).await;
+    let mut healthy = place.client().await;
+    for kill in ["KILL QUERY", "KILL", "leave"] {
+        let (port, way) = way_to(place.proxy.port).await;
+        let mut c = place.client_by(port).await;
+        c.query_drop("BEGIN").await.unwrap();
+        for key in place.keys {
+            c.query_drop(format!("UPDATE t SET v = -100 WHERE id = {key}"))
+                .await
+                .unwrap();
+        }
+        let (id, frozen) = (c.id(), place.freeze());
+        let task = tokio::spawn(async move { ends(&mut c, "COMMIT".to_string()).await });
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert!(!task.is_finished(), "{kill}");
+        match kill {
+            "leave" => way.abort(),
+            _ => healthy.query_drop(format!("{kill} {id}")).await.unwrap(),
+        }
+        assert!(task.await.unwrap().is_some(), "{kill}");
+        // It waits for the row that the transaction has locked on the healthy shard.
+        let update = format!("UPDATE t SET v = v WHERE id = {}", place.keys[0]);
+        assert_eq!(ends(&mut healthy, update).await, None, "{kill}");
+        drop(frozen);
+        place.all_is_well().await;
+        let values: Vec<i32> = healthy.query("SELECT v FROM t").await.unwrap();
+        assert!(
+            values[0] > 0 && values[0] == values[1],
+            "{kill}: {values:?}"
+        );
+    }
+    place.pools_are_free().await;
     place.stop();
 }
 

@@ -339,6 +339,57 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
     run(&mut c, &[sql, "INSERT INTO stray VALUES (1), (2), (3)"]).await;
 }
 
+/// These cannot be tried on a copy first.
+#[tokio::test]
+async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
+    let (mut c, db) = database().await;
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9) COMMENT 'é''s', w TEXT, \
+                  FULLTEXT (w), KEY k (b)) SHARD BY RANGE (id) \
+                  (PARTITION p VALUES LESS THAN (5) ON s1, PARTITION q VALUES LESS THAN (MAXVALUE) ON s2)";
+    let fill = "INSERT INTO t (id, a, b) VALUES (1, 1, 'a'), (7, 1000, 'long'), (8, 2, 'long')";
+    run(&mut c, &[create, fill]).await;
+    let mut behind = shards().await;
+    let shown = async |s: &mut Conn| -> Option<(String, String)> {
+        s.query_first(format!("SHOW CREATE TABLE {db}.t"))
+            .await
+            .unwrap()
+    };
+    let before = shown(&mut behind[0]).await;
+    for (change, code) in [
+        ("ADD g TINYINT DEFAULT (a) AFTER id, ADD KEY (g)", 1264),
+        ("MODIFY b VARCHAR(2) NOT NULL", 1265),
+        ("CHANGE a a TINYINT", 1264),
+        ("ADD CONSTRAINT small CHECK (a < 9)", 4025),
+    ] {
+        let sql = format!("ALTER TABLE t {change}");
+        assert_eq!(error_of(&mut c, &sql).await.0, code, "{sql}");
+        for shard in &mut behind {
+            assert_eq!(shown(shard).await, before, "{sql}");
+        }
+    }
+    let create = "CREATE TABLE u (id INT PRIMARY KEY) SHARD BY RANGE (id) \
+                  (PARTITION p VALUES LESS THAN (5) ON s1, PARTITION q VALUES LESS THAN (MAXVALUE) ON s2)";
+    run(&mut c, &[create, "INSERT INTO u VALUES (1), (7)"]).await;
+    let sql = "ALTER TABLE u PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (3))";
+    assert_eq!(error_of(&mut c, sql).await.0, 1526);
+    run(
+        &mut c,
+        &["INSERT INTO u VALUES (4)", "ALTER TABLE u ADD n INT"],
+    )
+    .await;
+    // Values that went cannot come back, and the table must not look as if they had.
+    let (code, text) = error_of(&mut c, "ALTER TABLE t DROP b, ADD b TINYINT DEFAULT (a)").await;
+    assert!(code == 1105 && text.contains("s1: done"), "{code} {text}");
+    run(
+        &mut c,
+        &[
+            "DELETE FROM t WHERE id = 7",
+            "ALTER TABLE t DROP b, ADD b TINYINT DEFAULT (a)",
+        ],
+    )
+    .await;
+}
+
 #[tokio::test]
 async fn a_function_without_tables_is_on_every_shard() {
     let (mut c, db) = database().await;

@@ -7,6 +7,7 @@ use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 use wire::caps::*;
 use wire::compress::put_frames;
+use wire::framer::Expect;
 use wire::packet::{Header, MAX_PAYLOAD};
 use wire::reply::ErrPacket;
 
@@ -14,6 +15,12 @@ const CAPABILITIES: u64 = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECUR
 const PASSWORD: &str = "overload-pw";
 /// Rows of 30 MB in all.
 const LARGE: &str = "SELECT REPEAT('x', 1000) FROM overload.seq_1_to_30000";
+
+fn users() -> String {
+    let [native, _] = verifiers(PASSWORD);
+    let user = |name| format!("[[users]]\nname = \"{name}\"\npassword = [\"{native}\"]\n");
+    ["app", "few", "other"].map(user).concat()
+}
 
 /// A proxy with little of everything.
 fn proxy() -> Configured {
@@ -25,10 +32,7 @@ fn proxy() -> Configured {
         ("SHARDWRIGHT_POOL__SLOW_CLIENT_MS", "500"),
         ("SHARDWRIGHT_POOL__WAIT_MS", "6000"),
     ];
-    let [native, _] = verifiers(PASSWORD);
-    let user = |name| format!("[[users]]\nname = \"{name}\"\npassword = [\"{native}\"]\n");
-    let users = ["app", "few", "other"].map(user).concat();
-    Configured::start_set("overload", &servers_of(plain(), 1), &users, &settings)
+    Configured::start_set("overload", &servers_of(plain(), 1), &users(), &settings)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,6 +44,84 @@ async fn who_takes_too_much_leaves_something_for_others() {
     clients_that_read_nothing_do_not_starve_others(&proxy).await;
     statements_that_come_in_have_one_budget(&proxy).await;
     what_compressed_bytes_come_to_counts(&proxy).await;
+}
+
+/// Prepares the length of a parameter, and sends so many pieces of 1 MiB for it and one of a byte.
+fn send_long_data(r: &mut Raw, pieces: usize) -> [u8; 4] {
+    r.send(0, b"\x16SELECT LENGTH(?)");
+    let id: [u8; 4] = r.answer(Expect::Prepare, CAPABILITIES)[0].1[1..5]
+        .try_into()
+        .unwrap();
+    for bytes in std::iter::repeat_n(1 << 20, pieces).chain([1]) {
+        r.send(0, &[&[0x18][..], &id, &[0, 0], &vec![b'x'; bytes]].concat());
+    }
+    id
+}
+
+/// The length, or the error's number.
+fn execute_long(r: &mut Raw, id: [u8; 4]) -> Result<usize, u16> {
+    r.send(
+        0,
+        &[&[0x17][..], &id, &[0, 1, 0, 0, 0], &[0, 1, 252, 0]].concat(),
+    );
+    match &r.answer(Expect::Result, CAPABILITIES)[..] {
+        [(_, err)] => Err(ErrPacket::decode(err).unwrap().code),
+        [.., (_, row), _] => Ok(u32::from_le_bytes(row[2..6].try_into().unwrap()) as usize),
+        [] => panic!("no answer"),
+    }
+}
+
+#[test]
+fn long_data_is_whole_or_its_execution_fails() {
+    let settings = [
+        ("SHARDWRIGHT_PROXY__CLIENT_BUFFERS_BYTES", "25165824"),
+        ("SHARDWRIGHT_PROXY__MAX_ALLOWED_PACKET_BYTES", "4000000"),
+    ];
+    let proxy = Configured::start_set("long", &servers_of(plain(), 1), &users(), &settings);
+    let mut r = log_in(proxy.port, CAPABILITIES);
+    let too_long = send_long_data(&mut r, 4);
+    assert_eq!(execute_long(&mut r, too_long), Err(1105));
+    // Twice: what was executed holds no room.
+    for _ in 0..2 {
+        let waiting: Vec<_> = (0..9).map(|_| send_long_data(&mut r, 3)).collect();
+        let lengths: Vec<_> = waiting
+            .into_iter()
+            .map(|id| execute_long(&mut r, id))
+            .collect();
+        let whole = Ok((3 << 20) + 1);
+        assert!(
+            lengths.starts_with(&[whole; 4]) && lengths.contains(&Err(1041)),
+            "{lengths:?}"
+        );
+        assert!(
+            lengths.iter().all(|l| [whole, Err(1041)].contains(l)),
+            "{lengths:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_holds_a_part_of_the_server_connections() {
+    let settings = [
+        ("SHARDWRIGHT_PROXY__WORKERS", "1"),
+        ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "5"),
+        ("SHARDWRIGHT_POOL__CONNECTIONS_PER_USER_PERCENT", "50"),
+        ("SHARDWRIGHT_POOL__WAIT_MS", "1500"),
+    ];
+    let proxy = Configured::start_set("share", &servers_of(plain(), 1), &users(), &settings);
+    let mut third = connect_as(proxy.port, "app", PASSWORD).await;
+    let mut holders = Vec::new();
+    for user in ["app", "app", "other", "other"] {
+        let mut c = connect_as(proxy.port, user, PASSWORD).await;
+        c.query_drop("BEGIN; DO SLEEP(0)").await.unwrap();
+        holders.push(c);
+        if holders.len() == 2 {
+            assert_eq!(error_of(&mut third, "DO SLEEP(0)").await.0, 1226);
+        }
+    }
+    let waits = tokio::spawn(async move { third.query_drop("DO SLEEP(0)").await });
+    holders[0].query_drop("COMMIT").await.unwrap();
+    waits.await.unwrap().unwrap();
 }
 
 /// A shard whose connections are all held, and stay so, costs one wait, not one for each statement.

@@ -216,3 +216,26 @@ async fn locked_tables_stay_locked() {
     let (code, _) = error_of(&mut c, "CREATE PROCEDURE p() SELECT GET_LOCK('x', 1)").await;
     assert_eq!(code, 1235);
 }
+
+#[tokio::test]
+async fn a_function_in_quotes_is_the_function() {
+    let (mut c, db) = database().await;
+    let get = format!("SELECT `get_lock`('{db}', 0)");
+    assert_eq!(c.query_first(&get).await.unwrap(), Some(1));
+    let mut other = connect(shared().port).await;
+    for _ in 0..3 {
+        assert_eq!(other.query_first(&get).await.unwrap(), Some(0));
+    }
+    let (mut c, db) = database().await;
+    let setup = "CREATE TABLE r (id INT PRIMARY KEY, n CHAR(36)) SHARD BY REFERENCE; \
+                 INSERT INTO r VALUES (1, ''); UPDATE r SET n = `uuid`()";
+    c.query_drop(setup).await.unwrap();
+    let mut copies: Vec<String> = Vec::new();
+    for mut shard in crate::objects::shards().await {
+        copies.extend(shard.query(format!("SELECT n FROM {db}.r")).await.unwrap() as Vec<String>);
+    }
+    assert!(
+        copies[0].len() == 36 && copies[0] == copies[1],
+        "{copies:?}"
+    );
+}

@@ -409,3 +409,40 @@ async fn structure_is_changed_with_the_users_own_rights() {
     let (code, text) = error_of(&mut c, "CREATE VIEW y AS SELECT * FROM hidden").await;
     assert!([1142, 1356].contains(&code), "{code} {text}");
 }
+
+#[tokio::test]
+async fn who_may_write_may_change_temporary_tables_alone() {
+    let ctl = dba();
+    databases(&["w_scratch"]).await;
+    add(ctl, "scratcher", "p");
+    fine(
+        ctl,
+        &["user", "grant", "scratcher", "w_scratch", "read,write"],
+    );
+    let mut c = log_in("scratcher", "p", "w_scratch").await.unwrap();
+    for sql in [
+        // It hides a permanent one.
+        "CREATE TEMPORARY TABLE s (a INT)",
+        "ALTER TABLE s ADD b INT",
+        "CREATE INDEX i ON s (a)",
+        "DROP INDEX i ON s",
+        "TRUNCATE s",
+    ] {
+        c.query_drop(sql)
+            .await
+            .unwrap_or_else(|e| panic!("{sql}: {e}"));
+    }
+    for sql in [
+        "DROP TABLE s, h",
+        "TRUNCATE h",
+        "CREATE TABLE n LIKE s",
+        "RENAME TABLE s TO x, h TO y",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1142, "{sql}");
+    }
+    let drop = c.prep("DROP TABLE s").await.unwrap();
+    c.exec_drop(&drop, ()).await.unwrap();
+    assert!(c.exec_drop(&drop, ()).await.is_err());
+    assert_eq!(error_of(&mut c, "DROP TABLE s").await.0, 1142);
+    c.query_drop("SELECT v FROM s").await.unwrap();
+}

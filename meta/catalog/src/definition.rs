@@ -164,6 +164,18 @@ pub struct Trigger {
     pub of_row: Option<OfRow>,
 }
 
+impl Trigger {
+    /// True if it would see another value in a column of ids than on one server, or give one that is there on
+    /// another shard.
+    pub fn uses_id(&self, column: &str) -> bool {
+        let is_it = |c: &String| c.is_name(column);
+        self.of_row.as_ref().is_some_and(|of_row| {
+            of_row.sets.iter().any(is_it)
+                || self.event == "BEFORE INSERT" && of_row.reads.iter().any(is_it)
+        })
+    }
+}
+
 /// What a trigger does that sees its own row alone, and what makes it elsewhere. Names of columns are in
 /// lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -214,6 +226,12 @@ impl std::fmt::Display for Action {
 }
 
 impl TableDefinition {
+    /// True for a table that is known to have none; of some, earlier versions kept the columns' names alone.
+    pub fn lacks_primary_key(&self) -> bool {
+        let is_whole = self.columns.iter().any(|c| !c.data_type.is_empty());
+        is_whole && self.view.is_none() && self.unique_keys.iter().all(|k| k.name != "PRIMARY")
+    }
+
     /// What earlier versions knew of a table: the columns that an INSERT without a list fills.
     pub fn of_names<N: Into<String>>(names: impl IntoIterator<Item = N>) -> TableDefinition {
         let column = |name: N| Column {

@@ -74,7 +74,7 @@ async fn on_one_shard(
     rows: &[u8],
 ) -> Done {
     s.client.authorize(catalog, &plan.privileges)?;
-    exec::admission::check_conditions(&s.worker, plan)?;
+    exec::admission::check_conditions(&s.worker, &plan.changes)?;
     let run = Run {
         text: &statement.text,
         lexed: &statement.lexed,

@@ -21,13 +21,17 @@ use wire::command::execute::{BoundParam, Execute, locate_params};
 pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
-    reading::as_prepared(s, &statement, async |s| execute(s, &statement, body).await).await
+    let done =
+        reading::as_prepared(s, &statement, async |s| execute(s, &statement, body).await).await;
+    // Also what an execution has left that did not get far: it must not become a part of the next one.
+    s.client.statements.long.forget(statement.id);
+    done
 }
 
 async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> Done {
     let e = Execute::decode(body, statement.params).map_err(malformed_execute)?;
     let types = types_of(statement, e.types)?;
-    let long = std::mem::take(&mut *statement.long.borrow_mut());
+    let long = s.client.statements.long.take(statement.id)?;
     let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
     let params = locate_params(e.null_bitmap, &types, e.values, is_long);
     let params = params.map_err(malformed_execute)?;

@@ -32,7 +32,6 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
         let again = exec::moving::wait_until_open(s, &moving, (text, &lexed)).await?;
         (catalog, plan, lexed) = (again.catalog, again.plan, again.lexed);
     }
-    s.client.authorize(&catalog, &plan.privileges)?;
     let run = Run {
         text,
         lexed: &lexed,
@@ -41,6 +40,9 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
         plan: &plan,
         catalog: &catalog,
     };
+    if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {
+        exec::temporary::authorize_own(s, run, refused).await?;
+    }
     let prepared = definition(s, run, false).await?;
     let id = s.client.statements.next_id();
     s.client.statements.put(ClientStatement {
@@ -53,7 +55,6 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
         settings: s.client.settings.plain.clone(),
         plan: RefCell::new((catalog.epoch, plan)),
         types: RefCell::default(),
-        long: RefCell::default(),
         cursor: Cell::new(None),
         cursor_uses: Cell::new(None),
     });
@@ -134,9 +135,10 @@ fn shard_that_knows(
         },
         Plan::Refuse(r) => Err(r.clone().into()),
         Plan::List(list) => Ok(Some(list.home)),
-        Plan::Databases(shard) | Plan::Definition(shard, _) | Plan::Routine(shard, _) => {
-            Ok(Some(*shard))
-        }
+        Plan::Databases(shard)
+        | Plan::Definition(shard, _)
+        | Plan::Routine(shard, _)
+        | Plan::Variables(shard) => Ok(Some(*shard)),
         Plan::Insert(p) => Ok(match &p.table.placement {
             catalog::Placement::Sharded(s) => s.shards().first().copied(),
             _ => Some(any()),

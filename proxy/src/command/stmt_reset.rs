@@ -9,7 +9,7 @@ use wire::reply::OkPacket;
 pub(super) fn run(s: &mut Session, body: &[u8]) -> Done {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_reset")?;
-    statement.long.borrow_mut().clear();
+    s.client.statements.long.forget(statement.id);
     close_cursor(s, &statement);
     s.put_ok(OkPacket::default(), 0);
     Ok(Outcome::nothing())

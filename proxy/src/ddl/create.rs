@@ -8,6 +8,7 @@ use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
 use errors::{ClientError, DdlError, RuleObstacle};
 use router::names::{Common, named};
+use router::plan::ddl::check::check_definition;
 use schema::users::Spread;
 use schema::{key, read, rule, server_changes};
 use shard::ServerConn;
@@ -62,7 +63,7 @@ impl Change<'_> {
             self.check_new_reference(&name, &by, fk)?;
         }
         let is_reference = matches!(by, Wanted::Like(Placement::Reference));
-        super::check::check_definition(run, is_reference)?;
+        check_definition(run.text, &run.lexed.tokens, is_reference)?;
         let mut splices = Splices::default();
         if let Some(range) = t.clause.clone() {
             splices.replace(range, "");

@@ -106,7 +106,8 @@ pub(super) fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option
 async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<'_>) -> Done {
     let query = run.text.get(parts.query..).unwrap_or_default();
     let made = String::from_utf8_lossy(run.text);
-    let (definition, columns) = definition::of_query(s, &parts.name, query, &made).await?;
+    let (definition, columns) =
+        definition::of_query(s, (run.catalog, &parts.name), query, &made).await?;
     let table = quoted(&parts.name);
     let acquired = s.branches.acquire(&s.worker, &s.client, home, false);
     let branch = acquired.await?;
@@ -146,7 +147,7 @@ fn query_token(run: Run<'_>) -> Option<usize> {
 async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> Done {
     let query = run.text.get(parts.query..).unwrap_or_default();
     let temporary = temporary(t, run);
-    let defined = definition::of_query(s, &parts.name, query, &temporary).await?;
+    let defined = definition::of_query(s, (run.catalog, &parts.name), query, &temporary).await?;
     let (definition, columns) = defined;
     let clause = t.clause.clone().and_then(|range| run.text.get(range));
     let clause = String::from_utf8_lossy(clause.unwrap_or_default());

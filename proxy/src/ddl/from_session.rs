@@ -2,7 +2,6 @@
 //! assigns user variables. That connection may make no permanent table. So the statement runs there for a
 //! temporary one, once, and the new table gets its definition and its rows.
 
-use super::check::check_definition;
 use super::from_query::{create, drop_unfilled, is_of_one_shard, parts_of};
 use super::{Change, answer};
 use crate::exec::temporary::quoted;
@@ -10,6 +9,7 @@ use crate::exec::{Run, one, transaction, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::ShardId;
+use router::plan::ddl::check::check_definition;
 use sql::Op;
 use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
@@ -40,7 +40,7 @@ pub(super) async fn run(
     let interim = quote_qualified(&name.database, INTERIM);
     let text = format!("CREATE TEMPORARY TABLE {interim} {}", behind_name(s, run)?);
     let made = async {
-        check_definition(run, false)?;
+        check_definition(run.text, &run.lexed.tokens, false)?;
         transaction::commit_all(s).await?;
         let (ok, warnings) = run_query(s, home, &text, run).await?;
         let insert_id = s.branches.held(home)?.conn()?.last_insert_id().await?;

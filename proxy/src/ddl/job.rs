@@ -29,7 +29,7 @@ const DONE_ALREADY: [u16; 12] = [
 const NAMED_MAX: usize = 8;
 
 /// Warnings of a value: that it was changed, or did not fit.
-const OF_VALUES: [&str; 9] = [
+pub(super) const OF_VALUES: [&str; 9] = [
     "1048", "1264", "1265", "1292", "1366", "1406", "1411", "1425", "1526",
 ];
 
@@ -56,7 +56,9 @@ fn progress_of<T>(said: &Result<T, ShardError>, maybe_done: bool) -> ShardProgre
 /// A job that was started or taken up.
 pub(super) struct Running {
     pub id: JobId,
-    shards: Vec<(ShardId, ShardProgress)>,
+    pub shards: Vec<(ShardId, ShardProgress)>,
+    /// Why shards have not done it in this run.
+    pub failures: Vec<ShardError>,
     resumed: bool,
     on_database: bool,
     /// What it changes.
@@ -118,6 +120,7 @@ impl Change<'_> {
             return Ok(Running {
                 id,
                 shards,
+                failures: Vec::new(),
                 resumed: true,
                 on_database,
                 objects,
@@ -146,6 +149,7 @@ impl Change<'_> {
         let job = Running {
             id,
             shards,
+            failures: Vec::new(),
             resumed: false,
             on_database,
             objects: objects.clone(),
@@ -199,7 +203,7 @@ impl Change<'_> {
         sql: &str,
         undo: Option<&str>,
     ) -> Result<(), Stop> {
-        let mut failed: Option<ShardError> = None;
+        job.failures.clear();
         for i in 0..job.shards.len() {
             if job.shards[i].1 == ShardProgress::Done {
                 continue;
@@ -208,7 +212,7 @@ impl Change<'_> {
             if begun && let Some(answers) = self.run_on_rest(job, i, sql).await {
                 // Once a shard has taken it, the others do it at once: it may take long.
                 for (i, answer) in answers {
-                    self.note_answer(job, i, (answer, sql), &mut failed).await?;
+                    self.note_answer(job, i, (answer, sql)).await?;
                 }
                 break;
             }
@@ -218,12 +222,14 @@ impl Change<'_> {
                 false => Ends::WithClient,
             };
             let answer = self.run_on(job.shards[i].0, sql, ends).await;
-            let goes_on = self.note_answer(job, i, (answer, sql), &mut failed).await?;
-            if !goes_on || failed.is_some() && undo.is_some() {
+            let goes_on = self.note_answer(job, i, (answer, sql)).await?;
+            if !goes_on || !job.failures.is_empty() && undo.is_some() {
                 break;
             }
         }
-        let Some(first) = failed else { return Ok(()) };
+        let Some(first) = job.failures.first().cloned() else {
+            return Ok(());
+        };
         // Of a shard that was lost nobody knows what it did.
         let refused = matches!(&first, ShardError::Server { .. }) && !job.resumed;
         if let Some(undo) = undo.filter(|_| refused)
@@ -272,7 +278,6 @@ impl Change<'_> {
         job: &mut Running,
         i: usize,
         (mut answer, sql): (Answer, &str),
-        failed: &mut Option<ShardError>,
     ) -> Result<bool, Stop> {
         let (shard, before) = job.shards[i].clone();
         let begun = job.shards.iter().any(|(_, p)| *p == ShardProgress::Done);
@@ -285,7 +290,7 @@ impl Change<'_> {
         let progress = progress_of(&answer, maybe_done);
         job.shards[i].1 = progress.clone();
         if let (ShardProgress::Failed(_), Err(e)) = (&progress, answer) {
-            failed.get_or_insert(e);
+            job.failures.push(e);
             let is_done = |(_, p): &(ShardId, ShardProgress)| *p == ShardProgress::Done;
             if !job.shards.iter().any(is_done) && !job.resumed {
                 return Ok(false);
@@ -343,7 +348,7 @@ impl Change<'_> {
         first.is_some_and(|t| is_word(statement.as_bytes(), *t, b"TRUNCATE"))
     }
 
-    fn half_done(&self, job: &Running) -> Stop {
+    pub(super) fn half_done(&self, job: &Running) -> Stop {
         let catalog = self.worker.catalog();
         let (mut failed, mut pending, mut done) = (Vec::new(), Vec::new(), Vec::new());
         for (shard, progress) in &job.shards {

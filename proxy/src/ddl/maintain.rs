@@ -2,7 +2,7 @@
 
 use super::Change;
 use crate::exec::{Run, default_shard, one, transaction};
-use crate::session::{Done, Session, Stop};
+use crate::session::{Done, Session};
 use crate::show;
 use catalog::ShardId;
 use errors::DdlError;
@@ -34,7 +34,8 @@ pub(super) async fn run(s: &mut Session, tables: &[ObjectName], run: Run<'_>) ->
     let sharded: Vec<bool> = tables.iter().map(is_sharded).collect();
     let mut all = ResultSet::default();
     for shard in shards {
-        let part = ask(s, shard, run).await?;
+        // On the session's connection, which may have locked the tables.
+        let part = one::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
         match checksum {
             _ if all.columns.is_empty() => all = part,
             true => add_checksums(&mut all.rows, &part.rows, &sharded),
@@ -45,26 +46,6 @@ pub(super) async fn run(s: &mut Session, tables: &[ObjectName], run: Run<'_>) ->
 }
 
 type Row = Vec<Option<String>>;
-
-/// On the session's connection, which may have locked the tables.
-async fn ask(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<ResultSet, Stop> {
-    s.branches
-        .acquire_to_read(&s.worker, &s.client, shard, false)
-        .await?;
-    let answer = one::ask(s, shard, &String::from_utf8_lossy(run.text)).await?;
-    let conn = s.branches.held(shard)?.conn()?;
-    let (columns, rows) = answer.rows().map_err(|e| conn.broken(e))?;
-    let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
-    let rows = rows
-        .into_iter()
-        .map(|row| row.into_iter().map(text).collect())
-        .collect();
-    Ok(ResultSet {
-        columns,
-        rows,
-        warnings: 0,
-    })
-}
 
 /// A server adds up the checksums of the rows in 32 bits, in whatever order they come: the sum over the
 /// shards is that of one server with all rows.

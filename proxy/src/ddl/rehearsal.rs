@@ -12,8 +12,9 @@ use catalog::{ShardId, Table, TableName};
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
 use sql::ident::{quote_name, quote_qualified, quote_string};
+use wire::reply::ErrPacket;
 
-/// Larger tables are not copied for it: then the job may stop halfway, and says so.
+/// Larger tables are not copied for it: what shards have done is put back then (`put_back.rs`).
 const COPY_BYTES_MAX: u64 = 1 << 30;
 
 /// The copy's name until it takes the table's own, which it hides on its connection.
@@ -32,11 +33,13 @@ const OF_ROWS: [&str; 9] = [
     "AS",
 ];
 
-/// Errors that a server gives for a row: duplicates, NULLs, values that do not fit, failed conditions.
-const ROW_ERRORS: [u16; 18] = [
-    1048, 1062, 1138, 1263, 1264, 1265, 1292, 1366, 1367, 1406, 1411, 1526, 1586, 1690, 3140, 3819,
-    4025, 1452,
-];
+/// True for an error that a server gives for a row: duplicates, NULLs, values that do not fit, failed
+/// conditions.
+pub(super) fn is_of_rows(err: &ErrPacket) -> bool {
+    /// Those without a class of their own.
+    const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
+    matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
+}
 
 fn quoted(name: &TableName) -> String {
     quote_qualified(&name.database, &name.table)
@@ -126,7 +129,7 @@ impl Change<'_> {
         );
         conn.use_session(settings, database).await?;
         match conn.run(&String::from_utf8_lossy(run.text)).await {
-            Err(ShardError::Server { err, .. }) => Ok(ROW_ERRORS.contains(&err.code)),
+            Err(ShardError::Server { err, .. }) => Ok(is_of_rows(&err)),
             other => other.map(|_| false),
         }
     }

@@ -1,11 +1,12 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
-use super::{Change, answer, check, triggers};
+use super::{Change, answer, triggers};
 use crate::exec::{Run, one, transaction};
 use crate::session::{Done, Session};
 use catalog::{Placement, Table};
 use errors::{ClientError, DdlError};
 use router::names::{Common, named};
+use router::plan::ddl::check::check_routine;
 use sql::ObjectName;
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
             return Err(DdlError::RoutineApart { routine }.into());
         }
     }
-    check::check_routine(run)?;
+    check_routine(run.text, &run.lexed.tokens)?;
     // It would be made on a shard that leaves.
     let all_stay = run.catalog.check_all_stay();
     all_stay.map_err(meta_client::MetaError::from)?;

@@ -7,6 +7,7 @@ use crate::session::Stop;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, TableName};
 use errors::{ClientError, DdlError, NameError, RightsError};
+use router::plan::ddl::rename::Renames;
 use router::plan::ddl::steps::{self, JobStep};
 use schema::users::Spread;
 use shard::account::Manager;
@@ -77,41 +78,17 @@ impl Change<'_> {
         {
             return Ok(());
         }
-        let mut renames: Vec<(TableName, TableName)> = Vec::new();
-        let mut shards: Option<Vec<ShardId>> = None;
-        let mut placements = Vec::new();
-        for (from, to) in pairs {
-            let (from, to) = (self.full_name(from)?, self.full_name(to)?);
-            // A name may be one that an earlier pair of this statement made.
-            let made = renames
-                .iter()
-                .rev()
-                .find(|(_, t)| *t == from)
-                .map(|(f, _)| f.clone());
-            let entry = self.find(made.as_ref().unwrap_or(&from));
-            let Some(entry) = entry else {
-                let missing = ClientError::no_such_table(&from.database, &from.table);
-                if if_exists {
-                    self.notes.note(&missing);
-                    continue;
-                }
-                return Err(missing.into());
-            };
-            if let Some(before) = self.find(&to)
-                && before.placement != entry.placement
-            {
-                // Statements that wait for the name while it changes hands know where its rows were.
-                let table = to.to_string();
-                return Err(DdlError::RenameOtherwisePlaced { table }.into());
-            }
-            placements.push((to.clone(), entry.placement.clone()));
-            let here = self.shards_of(&entry);
-            if shards.as_ref().is_some_and(|s| *s != here) {
-                return Err(DdlError::RenameApart.into());
-            }
-            shards = Some(here);
-            renames.push((from, to));
-        }
+        let named = pairs
+            .iter()
+            .map(|(from, to)| Ok((self.full_name(from)?, self.full_name(to)?)));
+        let named = named.collect::<Result<_, Stop>>()?;
+        let Renames {
+            pairs: renames,
+            placements,
+            shards,
+            missing,
+        } = Renames::of(&self.worker.catalog(), named, if_exists)?;
+        missing.iter().for_each(|m| self.notes.note(m));
         if renames.is_empty() {
             return Ok(());
         }
@@ -120,7 +97,6 @@ impl Change<'_> {
             .flat_map(|(a, b)| [a.clone(), b.clone()])
             .collect();
         let sql = String::from_utf8_lossy(run.text).into_owned();
-        let shards = shards.unwrap_or_default();
         let names = renames.iter().map(|(_, to)| to.clone()).collect();
         let step = JobStep {
             objects,

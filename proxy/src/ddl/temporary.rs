@@ -3,7 +3,7 @@
 
 use super::{Change, from_query, from_session};
 use crate::exec::request::Request;
-use crate::exec::temporary::{definition, homes, quoted};
+use crate::exec::temporary::{definition, homes, named, quoted};
 use crate::exec::{Run, one, transaction};
 use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId};
@@ -26,20 +26,6 @@ async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, Stop> {
         }
     }
     Ok(shards.first().copied())
-}
-
-/// The tables that are there already if the statement makes sense.
-fn named(ddl: &Ddl) -> Vec<&ObjectName> {
-    match ddl {
-        Ddl::DropTable { tables, .. } => tables.iter().collect(),
-        Ddl::RenameTable { pairs, .. } => pairs.iter().map(|(from, _)| from).collect(),
-        Ddl::AlterTable { table, .. }
-        | Ddl::Truncate(table)
-        | Ddl::CreateIndex { table, .. }
-        | Ddl::DropIndex(table) => vec![table],
-        Ddl::CreateTable(t) => t.like.iter().collect(),
-        _ => Vec::new(),
-    }
 }
 
 /// Runs a statement about temporary tables; `None` if it is about none.

@@ -1,11 +1,12 @@
 //! Triggers of tables with rows on several shards: each shard has them, made and dropped by one job.
 
 use super::on_shard::Ends;
-use super::{Change, Defines, answer, check};
+use super::{Change, Defines, answer};
 use crate::exec::{Run, transaction};
 use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
+use router::plan::ddl::check::check_routine;
 use schema::{server_changes, trigger};
 use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
@@ -71,7 +72,7 @@ fn judge(
     others: &[TableName],
     run: Run<'_>,
 ) -> Result<(), Stop> {
-    check::check_routine(run)?;
+    check_routine(run.text, &run.lexed.tokens)?;
     let name = head.name.name.clone();
     if others.iter().any(|t| *t != table.name) {
         return Err(DdlError::TriggerExists { trigger: name }.into());

@@ -1,9 +1,9 @@
 //! What comes before and after every statement, whatever its plan is: tables that are being switched, rights,
 //! traffic rules, and the catalog that it uses.
 
-use super::{Run, moving};
-use crate::plans::CachedPlan;
-use crate::session::{Done, Session, Stop};
+use super::{Run, moving, temporary};
+use crate::plans::MayChange;
+use crate::session::{Done, Session};
 use crate::traffic::Incoming;
 use crate::worker::Worker;
 use errors::{ClientError, WriteError};
@@ -48,16 +48,18 @@ async fn on_open_tables(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut)
 }
 
 /// Refuses a change of every row where that is taken for a forgotten condition.
-pub(crate) fn check_conditions(worker: &Worker, plan: &CachedPlan) -> Result<(), Stop> {
-    match plan.changes.every_row && !worker.shared.config.every_row_writes {
+pub(crate) fn check_conditions(worker: &Worker, changes: &MayChange) -> Result<(), ClientError> {
+    match changes.every_row && !worker.shared.config.every_row_writes {
         true => Err(WriteError::EveryRow.into()),
         false => Ok(()),
     }
 }
 
 async fn planned(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
-    s.client.authorize(run.catalog, &run.plan.privileges)?;
-    check_conditions(&s.worker, run.plan)?;
+    if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
+        Box::pin(temporary::authorize_own(s, run, refused)).await?;
+    }
+    check_conditions(&s.worker, &run.plan.changes)?;
     admit(s, run)?;
     let waits_for_others = match &run.plan.plan {
         // A change of structure does not wait for itself, nor for others that it excludes by its job.

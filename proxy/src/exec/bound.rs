@@ -2,7 +2,8 @@
 
 use super::request::{Execute as ExecuteRequest, Request};
 use crate::session::Session;
-use crate::session::statements::{ClientStatement, LongData};
+use crate::session::long_data::LongData;
+use crate::session::statements::ClientStatement;
 use router::args::ParamRef;
 use router::plan::insert::Param as InsertParam;
 use shard::prepared::ONCE;

@@ -58,7 +58,14 @@ async fn copy_rows(
     run: Run<'_>,
 ) -> Result<usize, Stop> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let work = fill::all(worker, client, branches, scratch, (route, run.bound), None);
+    let work = fill::all(
+        worker,
+        client,
+        branches,
+        scratch,
+        (run.catalog, route, run.bound),
+        None,
+    );
     // The server counts the time of its own part alone.
     let within = async {
         match client.settings.time_limit() {

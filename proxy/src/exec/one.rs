@@ -21,6 +21,7 @@ use std::time::Instant;
 use wire::caps::{CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS};
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
+use wire::resultset::ResultSet;
 
 /// ER_ERROR_DURING_COMMIT, which other statements give too.
 const DURING_COMMIT: u16 = 1180;
@@ -196,6 +197,33 @@ pub(crate) async fn ask(
     let conn = branch.conn()?;
     let ending = Ending::with_client(login, conn.thread_id);
     ending.waits(io, info, conn.run(sql)).await
+}
+
+/// The rows of such a statement that changes nothing, as texts; the connection is taken if there is none.
+pub(crate) async fn ask_rows(
+    s: &mut Session,
+    shard: ShardId,
+    sql: &str,
+) -> Result<ResultSet, Stop> {
+    let acquired = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, shard, false);
+    acquired.await?;
+    let answer = ask(s, shard, sql).await;
+    let conn = s.branches.held(shard)?.conn()?;
+    let (columns, rows) = match answer.and_then(|a| a.rows().map_err(|e| conn.broken(e))) {
+        Ok(result) => result,
+        Err(e) => return Err(s.branches.abort_unless_server(e).await),
+    };
+    let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
+    let rows = rows
+        .into_iter()
+        .map(|row| row.into_iter().map(text).collect());
+    Ok(ResultSet {
+        columns,
+        rows: rows.collect(),
+        warnings: 0,
+    })
 }
 
 /// Before a statement reads several shards: each has its part of the transaction. One that refuses it must

@@ -1,6 +1,6 @@
 //! What is sent to a shard: a text, or a prepared statement with its parameters.
 
-use crate::session::statements::LongData;
+use crate::session::long_data::LongData;
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
 use wire::command::execute::Execution;

@@ -156,7 +156,7 @@ async fn stand_ins(
             client,
             branches,
             scratch,
-            (copies, run.bound),
+            (run.catalog, copies, run.bound),
             Some(staged),
         );
         let mut filled = filling.await?;

@@ -4,7 +4,9 @@ use super::Run;
 use crate::session::{Session, Stop};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
+use router::Plan;
 use sql::ObjectName;
+use sql::ddl::Ddl;
 use sql::ident::{quote_name, quote_qualified};
 
 /// How a server begins the definition of a temporary table.
@@ -14,6 +16,46 @@ const DEFINITION: &str = "CREATE TEMPORARY TABLE ";
 pub(crate) fn homes(s: &Session) -> Vec<ShardId> {
     let all = s.branches.iter().filter(|b| b.pins.may_have_tables());
     all.map(|b| b.shard).collect()
+}
+
+/// The tables that are there already if the statement makes sense.
+pub(crate) fn named(ddl: &Ddl) -> Vec<&ObjectName> {
+    match ddl {
+        Ddl::DropTable { tables, .. } => tables.iter().collect(),
+        Ddl::RenameTable { pairs, .. } => pairs.iter().map(|(from, _)| from).collect(),
+        Ddl::AlterTable { table, .. }
+        | Ddl::Truncate(table)
+        | Ddl::CreateIndex { table, .. }
+        | Ddl::DropIndex(table) => vec![table],
+        Ddl::CreateTable(t) => t.like.iter().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Who may write may make temporary tables, and change them: `refused` stays unless the statement is about
+/// such tables alone, and one connection has all of the session's.
+pub(crate) async fn authorize_own(
+    s: &mut Session,
+    run: Run<'_>,
+    refused: Stop,
+) -> Result<(), Stop> {
+    let tables = match &run.plan.plan {
+        Plan::Ddl(d) if !matches!(d.ddl, Ddl::CreateTable(_)) => named(&d.ddl),
+        _ => Vec::new(),
+    };
+    let needed = run.plan.privileges.of_temporary_tables();
+    if tables.is_empty() || s.client.authorize(run.catalog, &needed).is_err() {
+        return Err(refused);
+    }
+    let [home] = homes(s)[..] else {
+        return Err(refused);
+    };
+    for table in tables {
+        if definition(s, home, table).await?.is_none() {
+            return Err(refused);
+        }
+    }
+    Ok(())
 }
 
 /// The definition of a table, if it is a temporary one.

@@ -7,6 +7,7 @@ use catalog::{ShardId, TableName};
 use shard::verbs::status::{Counted, Scope};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
+use tokio::sync::OwnedSemaphorePermit;
 
 fn is_autocommit(settings: &Settings) -> bool {
     settings.get("autocommit").is_none_or(is_on)
@@ -102,6 +103,8 @@ pub(crate) struct Branch {
     is_new: bool,
     /// What its server had counted of it when the session's counting began.
     counted_before: Option<Box<Counted>>,
+    /// Its place among the connections that one user may hold, where these are limited.
+    pub place: Option<OwnedSemaphorePermit>,
 }
 
 impl Drop for Branch {
@@ -128,6 +131,7 @@ impl Branch {
             has_next: false,
             is_new: true,
             counted_before: None,
+            place: None,
         }
     }
 

@@ -11,7 +11,7 @@ use crate::worker::lock_waits::{self, Watch};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
-use shard::{BranchName, NextTransaction, ShardCalls, ShardError};
+use shard::{BranchName, NextTransaction, Settings, ShardCalls, ShardError, ShardPool};
 use smallvec::SmallVec;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -243,19 +243,10 @@ impl Branches {
         if self.get(shard).is_none() {
             let pool = worker.pool(shard)?;
             let asked = Instant::now();
-            let leased = pool.lease(client.class, wanted, database).await;
+            let leased = self.lease((worker, client), (shard, &pool), wanted).await;
             self.waited += asked.elapsed();
             match leased {
-                Ok(mut lease) => {
-                    lease.note_calls(&self.calls, shard.0);
-                    let mut branch = Branch::new(shard, lease);
-                    if client.counters.of_connections
-                        && let Err(e) = Box::pin(branch.count_from_here()).await
-                    {
-                        return Err(self.abort(e).await);
-                    }
-                    self.list.push(branch);
-                }
+                Ok(branch) => self.list.push(branch),
                 Err(e) => return Err(self.abort(e).await),
             }
         }
@@ -269,6 +260,28 @@ impl Branches {
             Ok(()) => self.held(shard),
             Err(e) => Err(self.abort(e).await),
         }
+    }
+
+    async fn lease(
+        &self,
+        (worker, client): (&Worker, &ClientState),
+        (shard, pool): (ShardId, &Rc<ShardPool>),
+        wanted: &Rc<Settings>,
+    ) -> Result<Branch, ShardError> {
+        let shares = &worker.user_shares;
+        let place = match shares.are_limited() {
+            true => Some(Box::pin(shares.take(&client.user.name, (shard, pool))).await?),
+            false => None,
+        };
+        let database = client.database.on_servers();
+        let mut lease = pool.lease(client.class, wanted, database).await?;
+        lease.note_calls(&self.calls, shard.0);
+        let mut branch = Branch::new(shard, lease);
+        branch.place = place;
+        if client.counters.of_connections {
+            Box::pin(branch.count_from_here()).await?;
+        }
+        Ok(branch)
     }
 
     /// What a new branch of the transaction is called, if it can be prepared. The first one cannot: it costs

@@ -4,6 +4,7 @@
 //! connections that happen to run them, so ten thousand clients share a few of each.
 
 use super::current_database::CurrentDatabase;
+use super::long_data::PendingLongData;
 use super::stop::Stop;
 use crate::plans::CachedPlan;
 use crate::worker::in_use::Using;
@@ -14,9 +15,6 @@ use sql::{LexMode, Lexed};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
-
-/// Parameters that came by COM_STMT_SEND_LONG_DATA: number and bytes.
-pub(crate) type LongData = Vec<(u16, Vec<u8>)>;
 
 /// A client's prepared statement.
 pub(crate) struct ClientStatement {
@@ -38,8 +36,6 @@ pub(crate) struct ClientStatement {
     pub params: usize,
     /// Their types, as the client last sent them.
     pub types: RefCell<Vec<u8>>,
-    /// Parameters that came as long data and wait for the execution.
-    pub long: RefCell<LongData>,
     /// Where its cursor is open, and the server's number of it.
     pub cursor: Cell<Option<(ShardId, u32)>>,
     /// The catalog that the open cursor was planned by.
@@ -65,7 +61,6 @@ impl ClientStatement {
             columns: other.columns,
             params: other.params,
             types: RefCell::default(),
-            long: RefCell::default(),
             cursor: Cell::new(None),
             cursor_uses: Cell::new(None),
         }
@@ -94,6 +89,7 @@ pub(crate) struct PreparedText {
 pub(crate) struct Statements {
     /// Those of PREPARE, by name in lower case; not more than the connections know.
     pub texts: HashMap<String, PreparedText>,
+    pub long: PendingLongData,
     by_id: HashMap<u32, Rc<ClientStatement>>,
     next: u32,
     /// The number of the one that was prepared last; none after a text that could not be prepared.
@@ -106,6 +102,7 @@ impl Statements {
     pub(crate) fn new(max: usize) -> Self {
         Self {
             texts: HashMap::new(),
+            long: PendingLongData::default(),
             by_id: HashMap::new(),
             next: 1,
             last: None,
@@ -117,6 +114,7 @@ impl Statements {
     pub(crate) fn clear(&mut self) {
         self.texts.clear();
         self.by_id.clear();
+        self.long = PendingLongData::default();
         self.last = None;
     }
 
@@ -155,7 +153,9 @@ impl Statements {
 
     /// Takes a statement out.
     pub(crate) fn remove(&mut self, id: u32) -> Option<Rc<ClientStatement>> {
-        self.by_id.remove(&self.number_of(id))
+        let id = self.number_of(id);
+        self.long.forget(id);
+        self.by_id.remove(&id)
     }
 
     /// Forgets which one was prepared last: the next text may not be one that can be.

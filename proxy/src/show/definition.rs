@@ -6,11 +6,10 @@ use crate::exec::{Run, one};
 use crate::session::{Done, Session};
 use catalog::{ShardId, Table};
 use schema::written::clause_of;
-use wire::resultset::ResultSet;
 
-/// True if the rule can be added. Letters in another character set than UTF-8, and the answer to a prepared
-/// statement, are passed on as the shard sends them.
-fn takes_rule(s: &Session, run: Run<'_>) -> bool {
+/// True if the answer can be changed. Letters in another character set than UTF-8, and the answer to a
+/// prepared statement, are passed on as the shard sends them.
+pub(super) fn takes_text(s: &Session, run: Run<'_>) -> bool {
     let settings = &s.client.settings.all;
     let charset = settings
         .get("character_set_results")
@@ -22,39 +21,19 @@ fn takes_rule(s: &Session, run: Run<'_>) -> bool {
 
 /// Asks the shard, on the session's own connection: a temporary table may have the name.
 pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run: Run<'_>) -> Done {
-    if !takes_rule(s, run) || clause_of(run.catalog, table).is_none() {
+    if !takes_text(s, run) || clause_of(run.catalog, table).is_none() {
         return one::run(s, shard, None, run).await;
     }
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, false);
-    let conn = acquired.await?.conn()?;
-    let text = String::from_utf8_lossy(run.text);
-    let answered = conn.run(&text).await;
-    let answered = match answered {
-        Ok(answered) => answered.rows().map_err(|e| conn.broken(e)),
-        Err(e) => Err(e),
-    };
-    let (columns, rows) = match answered {
-        Ok(rows) => rows,
-        Err(e) => return Err(s.branches.abort_unless_server(e).await),
-    };
-    let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
-    let mut rows: Vec<Vec<Option<String>>> = rows
-        .into_iter()
-        .map(|row| row.into_iter().map(text).collect())
-        .collect();
-    let definition = rows.first_mut().and_then(|row| row.get_mut(1)?.as_mut());
+    let mut set = one::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let definition = set
+        .rows
+        .first_mut()
+        .and_then(|row| row.get_mut(1)?.as_mut());
     if let Some(definition) = definition.filter(|d| d.starts_with("CREATE TABLE "))
         && let Some(clause) = clause_of(run.catalog, table)
     {
         definition.push(' ');
         definition.push_str(&clause);
     }
-    let set = ResultSet {
-        columns,
-        rows,
-        warnings: 0,
-    };
     Ok(answer(s, &set, run))
 }

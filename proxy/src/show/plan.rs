@@ -1,11 +1,13 @@
 //! EXPLAIN SHARD: the plan that would run.
 
 use crate::exec::Run;
+use crate::exec::admission::check_conditions;
+use crate::plans::MayChange;
 use crate::session::{Done, Session};
 use crate::show::advice::advice;
 use crate::show::answer;
 use router::plan::explain::explain;
-use router::{Planned, Refusal};
+use router::{Plan, Planned, Refusal};
 use sql::Lexed;
 use wire::resultset::ResultSet;
 
@@ -17,7 +19,10 @@ pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
         .read(text, s.client.settings.mode, s.worker.flavor.get())
         .map_err(Refusal::syntax)?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
-    let planned = Planned::of(ctx, text, &lexed);
+    let mut planned = Planned::of(ctx, text, &lexed);
+    if let Err(refusal) = check_conditions(&s.worker, &MayChange::of(&planned, text, &lexed)) {
+        planned.plan = Plan::Refuse(refusal);
+    }
     let mut cx = run.route_context(s);
     cx.args.text = text;
     cx.args.tokens = &lexed.tokens;

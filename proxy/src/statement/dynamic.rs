@@ -123,7 +123,7 @@ fn home_of(
     match &planned.plan {
         Plan::Refuse(r) => Err(r.clone().into()),
         Plan::Temporary(t) => Err(t.refusal.clone().into()),
-        Plan::Definition(shard, _) => Ok(Some(*shard)),
+        Plan::Definition(shard, _) | Plan::Variables(shard) => Ok(Some(*shard)),
         Plan::Insert(_) => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.home)),
         Plan::Databases(shard) if !s.client.user.is_of_cluster() => Ok(Some(*shard)),
@@ -195,7 +195,7 @@ async fn still_there(
     (s.client.database, s.client.settings.mode) = now;
     let (catalog, plan) = open?;
     s.client.authorize(&catalog, &plan.privileges)?;
-    check_conditions(&s.worker, &plan)?;
+    check_conditions(&s.worker, &plan.changes)?;
     let run = Run {
         catalog: &catalog,
         plan: &plan,

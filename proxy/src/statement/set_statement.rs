@@ -36,7 +36,7 @@ pub(super) async fn run(
                 _ => return with_variables(s, at, (run, inner), statement).await,
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
-            check_conditions(&s.worker, plan)?;
+            check_conditions(&s.worker, &plan.changes)?;
             s.branches.may_change = plan.changes.clone();
             // The whole text goes there, with what its statement asks of the connection.
             let done = one::run(s, shard, None, Run { plan, ..run }).await?;

@@ -1,13 +1,20 @@
 //! Changes of structure: the objects and shards that a statement is about.
 
+pub mod alter;
+pub mod check;
+pub mod rename;
 pub mod steps;
 
+use self::rename::Renames;
 use self::steps::{JobStep, shards_by, shards_of};
+use crate::Refusal;
 use crate::names::Common;
 use crate::plan::{Planned, Read};
-use catalog::{Catalog, ShardId, Table, TableName};
+use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use errors::{DdlError, ErrorClass};
 use sql::ObjectName;
 use sql::ddl::{CreateTable, Ddl};
+use sql::shard_by::ShardBy;
 use sql::splice::Splices;
 use std::ops::Range;
 
@@ -19,6 +26,9 @@ pub struct DdlPlan {
     /// What shards get, by the catalog of the plan. The steps are made again as they run, once the objects
     /// are locked; what cannot be has none, and says why then.
     pub steps: Vec<JobStep>,
+    /// Why the catalog of the plan does not allow it. The same checks are made when it runs: a temporary
+    /// table may be meant, or the table may have changed while it waited.
+    pub refusal: Option<Refusal>,
 }
 
 /// What EXPLAIN SHARD shows of a change of structure.
@@ -52,8 +62,54 @@ impl Read<'_> {
     /// The plan of a change of structure.
     pub(super) fn ddl(self, ddl: &Ddl) -> DdlPlan {
         let steps = self.steps(ddl).unwrap_or_default();
+        let refusal = self.check_ddl(ddl).err();
+        // Names that the catalog lacks may be those of sequences or temporary tables.
+        let refusal = refusal.filter(|r| r.class() == ErrorClass::Unsupported);
         let ddl = ddl.clone();
-        DdlPlan { ddl, steps }
+        DdlPlan {
+            ddl,
+            steps,
+            refusal,
+        }
+    }
+
+    fn check_ddl(&self, ddl: &Ddl) -> Result<(), Refusal> {
+        let (catalog, text, tokens) = (self.ctx.catalog, self.text, self.tokens);
+        match ddl {
+            Ddl::CreateTable(t) if !t.temporary => match self.table(&t.table) {
+                Some(_) if !t.or_replace => Ok(()),
+                Some(old) if !matches!(old.placement, Placement::Single(_)) => {
+                    let table = old.name.to_string();
+                    Err(DdlError::ReplaceSharded { table }.into())
+                }
+                _ => {
+                    let is_reference = t.rule.as_ref().is_some_and(|r| r.by == ShardBy::Reference);
+                    check::check_definition(text, tokens, is_reference)
+                }
+            },
+            Ddl::AlterTable { table, actions, .. } => {
+                let check = |table| alter::check_alter(catalog, table, actions, (text, tokens));
+                self.table(table).map_or(Ok(()), check)
+            }
+            Ddl::CreateIndex {
+                table,
+                unique: true,
+                columns,
+            } => self
+                .table(table)
+                .map_or(Ok(()), |t| alter::check_unique(t, columns)),
+            Ddl::RenameTable { pairs, if_exists } => {
+                let named = |(from, to): &_| Some((self.full_name(from)?, self.full_name(to)?));
+                Renames::of(
+                    catalog,
+                    pairs.iter().filter_map(named).collect(),
+                    *if_exists,
+                )
+                .map(drop)
+            }
+            Ddl::Routine(_) => check::check_routine(text, tokens),
+            _ => Ok(()),
+        }
     }
 
     /// `None` if a name or a shard is missing.

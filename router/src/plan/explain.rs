@@ -51,7 +51,7 @@ pub fn explain(planned: &Planned, cx: &RouteContext<'_>) -> Lines {
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
             put(&mut out, "rows", "the definition, with its sharding rule");
         }
-        Plan::Routine(shard, _) => {
+        Plan::Routine(shard, _) | Plan::Variables(shard) => {
             put(&mut out, "kind", "one shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
         }
@@ -60,7 +60,10 @@ pub fn explain(planned: &Planned, cx: &RouteContext<'_>) -> Lines {
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
             put(&mut out, "rows", "databases that the user may see");
         }
-        Plan::Ddl(ddl) => super::ddl::explain(ddl, planned, cx.catalog, &mut out),
+        Plan::Ddl(ddl) => match &ddl.refusal {
+            Some(r) => refused(r, &mut out),
+            None => super::ddl::explain(ddl, planned, cx.catalog, &mut out),
+        },
     }
     out
 }

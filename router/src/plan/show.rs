@@ -9,6 +9,7 @@ use crate::virtual_tables::{self, VirtualListing};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, Placement, ShardId};
 use errors::{ClientError, ReadError};
+use sql::cursor::Cursor;
 use sql::ident::name_of;
 use sql::show::Show;
 use sql::{Op, TokenKind};
@@ -56,8 +57,25 @@ impl Read<'_> {
             }
             Show::Databases => Ok(Plan::Databases(self.default_shard()?)),
             Show::OneServer(what) => Err(server::state_of_one(what)),
+            Show::Anywhere if self.shows_session_variables() => {
+                Ok(Plan::Variables(self.default_shard()?))
+            }
             _ => self.ask(self.default_shard()?),
         }
+    }
+
+    /// SHOW VARIABLES with no condition that needs more of the session.
+    fn shows_session_variables(self) -> bool {
+        let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        c.next();
+        c.eat_one(&["SESSION", "LOCAL"]);
+        let t = self.traits;
+        let needs_more = t.of_session()
+            || t.last_insert_id
+            || t.named_locks
+            || t.reads_user_variables
+            || t.writes_user_variables;
+        c.eat("VARIABLES") && !needs_more
     }
 
     /// SHOW of the proxies' own database, which no shard has.

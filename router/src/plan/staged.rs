@@ -183,6 +183,10 @@ impl Read<'_> {
         let assignments = analysis.and_then(|a| a.blocks.first());
         let assignments = assignments.map_or(&[][..], |b| &b.assignments);
         for table in &staged.targets {
+            if table.definition.lacks_primary_key() {
+                let table = table.name.to_string();
+                return Err(WriteError::StagedWithoutKey { table }.into());
+            }
             check_generated(table, |column| {
                 assignments.iter().any(|a| gives(a, &column.name))
             })?;

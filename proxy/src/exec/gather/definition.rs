@@ -4,7 +4,7 @@ use super::fill;
 use super::scratch::Scratch;
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
-use catalog::TableName;
+use catalog::{Catalog, TableName};
 use router::plan::gather::gather_of;
 use router::{Refusal, RouteContext, SessionFacts, Traits};
 use shard::{ServerConn, ShardError};
@@ -17,16 +17,15 @@ use wire::reply::ErrPacket;
 /// the columns that the query fills.
 pub(crate) async fn of_query(
     s: &mut Session,
-    name: &TableName,
+    (catalog, name): (&Catalog, &TableName),
     query: &[u8],
     create: &str,
 ) -> Result<(String, String), Stop> {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
-    let catalog = s.worker.catalog();
-    let gather = gather_of(s.client.plan_context(&s.worker, &catalog), query, &lexed)?;
+    let gather = gather_of(s.client.plan_context(&s.worker, catalog), query, &lexed)?;
     let route = gather.without_rows(&RouteContext {
-        catalog: &catalog,
+        catalog,
         args: s
             .client
             .args(&s.worker.text_keys, query, &lexed.tokens, &[]),
@@ -35,9 +34,17 @@ pub(crate) async fn of_query(
     let mut scratch = Scratch::open(s, route.scratch, Traits::default()).await?;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = async {
-        fill::all(worker, client, branches, &mut scratch, (&route, None), None).await?;
+        fill::all(
+            worker,
+            client,
+            branches,
+            &mut scratch,
+            (catalog, &route, None),
+            None,
+        )
+        .await?;
         let database = client.database.on_servers();
-        let ctx = client.plan_context(worker, &catalog);
+        let ctx = client.plan_context(worker, catalog);
         let once = scratch.opened_once(worker, (ctx, query), None).await?;
         let read = once.as_deref().unwrap_or(query);
         // The query stands at its end.

@@ -11,6 +11,7 @@ use crate::session::Stop;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
+use catalog::Catalog;
 use catalog::TableName;
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
@@ -71,7 +72,7 @@ pub(in crate::exec) async fn all(
     client: &ClientState,
     branches: &mut Branches,
     scratch: &mut Scratch,
-    (route, bound): (&GatherRoute, Option<&Bound<'_>>),
+    (catalog, route, bound): (&Catalog, &GatherRoute, Option<&Bound<'_>>),
     staged: Option<&Staged>,
 ) -> Result<Filled, Stop> {
     let fetches = route.tables.iter().flat_map(|t| &t.fetches);
@@ -120,7 +121,9 @@ pub(in crate::exec) async fn all(
     sources.close().await?;
     for table in route.tables.iter().map(|t| &t.table) {
         if let Some(query) = table.computed() {
-            scratch.compute(worker, client, &table.name, query).await?;
+            scratch
+                .compute(worker, client, (catalog, &table.name), query)
+                .await?;
         }
     }
     let bytes = budget.bytes;

@@ -49,7 +49,7 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
         client,
         branches,
         &mut scratch,
-        (route, run.bound),
+        (run.catalog, route, run.bound),
         None,
     );
     // Who ends it in the middle ends the connection with it.

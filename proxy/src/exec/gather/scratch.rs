@@ -4,7 +4,7 @@ use crate::session::branch::Branch;
 use crate::session::client_state::ClientState;
 use crate::session::{Session, Stop};
 use crate::worker::Worker;
-use catalog::{ShardId, TableName};
+use catalog::{Catalog, ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
 use router::plan::gather::GatherTable;
@@ -255,15 +255,14 @@ impl Scratch {
         &mut self,
         worker: &Worker,
         client: &ClientState,
-        name: &TableName,
+        (catalog, name): (&Catalog, &TableName),
         query: &str,
     ) -> Result<(), Stop> {
-        let catalog = worker.catalog();
         let ctx = PlanContext {
             // It has the whole names of all tables.
             database: None,
             mode: LexMode::default(),
-            ..client.plan_context(worker, &catalog)
+            ..client.plan_context(worker, catalog)
         };
         let once = self
             .opened_once(worker, (ctx, query.as_bytes()), None)

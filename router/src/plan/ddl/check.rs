@@ -1,19 +1,17 @@
 //! What structure must not contain, because shards would fill it in each in its own way.
 
-use crate::exec::Run;
-use crate::session::Stop;
+use crate::Refusal;
+use crate::functions::{Effects, effects};
+use crate::traits::{Traits, is_word};
 use errors::DdlError;
-use router::functions::{Effects, effects};
-use router::traits::{Traits, is_word};
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
-fn calls(run: Run<'_>, i: usize, wanted: fn(Effects) -> bool) -> bool {
-    let tokens = &run.lexed.tokens;
+fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> bool) -> bool {
     let is = |n: usize, op| tokens.get(n).map(|t: &Token| t.kind) == Some(TokenKind::Op(op));
     let named = |t: &Token| match t.kind {
-        TokenKind::Word => wanted(effects(&run.text[t.range()], false)),
-        _ => name_of(run.text, *t).is_some_and(|n| wanted(effects(n.as_bytes(), true))),
+        TokenKind::Word => wanted(effects(&text[t.range()], false)),
+        _ => name_of(text, *t).is_some_and(|n| wanted(effects(n.as_bytes(), true))),
     };
     let before = i.checked_sub(1).and_then(|b| tokens.get(b));
     // KEY rand (rand) is an index, CREATE TABLE rand (...) a table.
@@ -28,35 +26,31 @@ fn calls(run: Run<'_>, i: usize, wanted: fn(Effects) -> bool) -> bool {
             "EXISTS",
             "REFERENCES",
         ];
-        t.kind == TokenKind::Op(Op::Dot)
-            || behind.iter().any(|w| is_word(run.text, *t, w.as_bytes()))
+        t.kind == TokenKind::Op(Op::Dot) || behind.iter().any(|w| is_word(text, *t, w.as_bytes()))
     });
     is(i + 1, Op::LParen) && !names_something && named(&tokens[i])
 }
 
 /// Defaults and generated columns of a table's definition.
-pub(super) fn check_definition(run: Run<'_>, is_reference: bool) -> Result<(), Stop> {
-    let tokens = &run.lexed.tokens;
-    let definition = tokens
-        .iter()
-        .take_while(|t| !is_word(run.text, **t, b"SELECT"));
+pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Result<(), Refusal> {
+    let definition = tokens.iter().take_while(|t| !is_word(text, **t, b"SELECT"));
     if let Some(t) = definition
         .into_iter()
         .find(|t| t.kind == TokenKind::UserVar)
     {
-        let variable = String::from_utf8_lossy(&run.text[t.range()]).into_owned();
+        let variable = String::from_utf8_lossy(&text[t.range()]).into_owned();
         return Err(DdlError::VariableDefault { variable }.into());
     }
     for (i, t) in tokens.iter().enumerate() {
         let empty = tokens.get(i + 2).map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
         let of_session =
-            calls(run, i, |e| e.session) && empty || is_word(run.text, *t, b"CURRENT_USER");
-        let function = || String::from_utf8_lossy(&run.text[t.range()]).to_ascii_uppercase();
+            calls((text, tokens), i, |e| e.session) && empty || is_word(text, *t, b"CURRENT_USER");
+        let function = || String::from_utf8_lossy(&text[t.range()]).to_ascii_uppercase();
         if of_session {
             let function = function();
             return Err(DdlError::SessionDefault { function }.into());
         }
-        if is_reference && calls(run, i, Effects::differs_between_shards) {
+        if is_reference && calls((text, tokens), i, Effects::differs_between_shards) {
             let function = function();
             return Err(DdlError::ReferenceDefault { function }.into());
         }
@@ -66,14 +60,13 @@ pub(super) fn check_definition(run: Run<'_>, is_reference: bool) -> Result<(), S
 
 /// A routine whose statements are texts could name tables that nobody sees here, and one that changes
 /// structure would change one shard.
-pub(super) fn check_routine(run: Run<'_>) -> Result<(), Stop> {
-    let tokens = &run.lexed.tokens;
-    let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
+pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
+    let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     if !is(0, b"CREATE") && !is(0, b"ALTER") {
         return Ok(());
     }
-    router::routine::check(run.text, tokens)?;
-    match Traits::of(run.text, tokens).named_locks {
+    crate::routine::check(text, tokens)?;
+    match Traits::of(text, tokens).named_locks {
         true => Err(DdlError::LockInRoutine.into()),
         false => Ok(()),
     }

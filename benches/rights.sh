@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# What do accounts by rights and the check for stored code cost? Ratios of runs in turn:
+# - point selects of 64 clients that are 64 users with different rights, against the same as one user;
+# - INSERT into a table with a harmless trigger against one without, through the proxy and on the server itself.
+#
+#   benches/rights.sh [-s seconds] [-r rounds] [-p connections to the shard]
+#
+# Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=folder). Everything on loopback.
+set -euo pipefail
+seconds=3 rounds=5 pool=64 users=64
+while getopts s:r:p: o; do case $o in
+  s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; p) pool=$OPTARG ;;
+  *) exit 2 ;; esac; done
+cd "$(dirname "$0")/.."
+bin=${BIN:-$PWD/target/release}/shardwright
+dir=$(mktemp -d)
+port=23507
+trap '"$bin" quickstart --stop --dir "$dir/q" >/dev/null || true; rm -rf "$dir"' EXIT
+"$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port $port --admin-port 23580 --no-demo --detach \
+  --connections "$pool" >/dev/null
+server=$(cat "$dir/q/shards/s1/port")
+sql() { mariadb --no-defaults -h127.0.0.1 -P$port -uroot "$@"; }
+bench() { # test database port more...
+  sysbench "$1" --mysql-host=127.0.0.1 --mysql-db="$2" --mysql-port="$3" --tables=1 --table-size=20000 \
+    --db-ps-mode=disable --time="$seconds" "${@:4}"
+}
+queries() { awk '/queries:/ { n += $2 } END { print n }'; }
+for database in plain fired; do
+  sql -e "CREATE DATABASE $database"
+  bench oltp_insert $database $port --mysql-user=root prepare >/dev/null
+done
+sql fired -e "CREATE TRIGGER harmless BEFORE INSERT ON sbtest1 FOR EACH ROW SET NEW.k = NEW.k + 1"
+for i in $(seq $users); do
+  echo "CREATE DATABASE own$i; CREATE USER u$i IDENTIFIED BY 'p'; GRANT SELECT ON plain.* TO u$i;"
+  echo "GRANT SELECT ON own$i.* TO u$i;"
+done | sql
+reads() { # one|many: a process for each client in either case
+  for i in $(seq $users); do
+    [ "$1" = many ] || i=1
+    bench oltp_point_select plain $port --mysql-user="u$i" --mysql-password=p run &
+  done | queries
+}
+inserts() { bench oltp_insert "$1" "$2" --mysql-user=root --threads=16 run | queries; }
+reads many >/dev/null
+for _ in $(seq "$rounds"); do
+  echo "$(reads many) $(reads one) $(inserts fired $port) $(inserts plain $port)" \
+    "$(inserts fired "$server") $(inserts plain "$server")"
+done | python3 -c "
+import statistics, sys
+rounds = [[int(n) for n in line.split()] for line in sys.stdin]
+ratio = lambda at: statistics.median(r[at] / r[at + 1] for r in rounds)
+print('$users users to one: %.2f' % ratio(0))
+print('INSERT with a trigger to without: %.2f through the proxy, %.2f on the server' % (ratio(2), ratio(4)))
+"

@@ -1,0 +1,93 @@
+//! Parameters that came by COM_STMT_SEND_LONG_DATA and wait for their execution. That command has no answer:
+//! a piece that cannot be kept makes the execution fail, which must never run with a part of a value.
+
+use crate::buffers::{BufferBudget, BufferShare};
+use errors::{ClientError, PrepareError};
+use std::collections::HashMap;
+use std::sync::Arc;
+use wire::command::send_long_data::LongDataPiece;
+
+/// Parameters of one execution: number and bytes.
+pub(crate) type LongData = Vec<(u16, Vec<u8>)>;
+
+/// What a parameter takes besides its bytes.
+const ENTRY_BYTES: usize = size_of::<(u16, Vec<u8>)>();
+
+/// What waits of all statements of a session.
+#[derive(Default)]
+pub(crate) struct PendingLongData {
+    by_statement: HashMap<u32, Result<LongData, ClientError>>,
+    bytes: usize,
+    share: Option<BufferShare>,
+}
+
+/// What a piece has to fit.
+pub(crate) struct LongDataLimits<'a> {
+    /// Parameters of its statement.
+    pub params: usize,
+    /// Bytes of one parameter.
+    pub bytes_max: usize,
+    pub budget: &'a Arc<BufferBudget>,
+}
+
+impl PendingLongData {
+    /// Appends a piece to its parameter, or notes why the execution will fail.
+    pub(crate) fn append(&mut self, piece: LongDataPiece<'_>, limits: &LongDataLimits<'_>) {
+        if let Err(refused) = self.try_append(piece, limits) {
+            self.forget(piece.id);
+            self.by_statement.insert(piece.id, Err(refused));
+        }
+    }
+
+    fn try_append(
+        &mut self,
+        piece: LongDataPiece<'_>,
+        limits: &LongDataLimits<'_>,
+    ) -> Result<(), ClientError> {
+        let Ok(list) = self.by_statement.entry(piece.id).or_insert(Ok(Vec::new())) else {
+            return Ok(());
+        };
+        let parameter = piece.parameter;
+        if usize::from(parameter) >= limits.params {
+            let detail =
+                format!("long data came for parameter {parameter}, which it does not have");
+            return Err(PrepareError::WrongArguments { detail }.into());
+        }
+        let before = list.iter_mut().find(|(n, _)| *n == parameter);
+        let max = limits.bytes_max;
+        if before.as_ref().map_or(0, |(_, b)| b.len()) + piece.bytes.len() > max {
+            return Err(PrepareError::LongDataTooLarge { parameter, max }.into());
+        }
+        let bytes = self.bytes + piece.bytes.len() + before.as_ref().map_or(ENTRY_BYTES, |_| 0);
+        let share = || BufferShare::of(limits.budget.clone());
+        if !self.share.get_or_insert_with(share).grow_to(bytes) {
+            let (used, max) = (limits.budget.used(), limits.budget.max());
+            return Err(PrepareError::LongDataNoRoom { bytes, used, max }.into());
+        }
+        self.bytes = bytes;
+        match before {
+            Some((_, bytes)) => bytes.extend_from_slice(piece.bytes),
+            None => list.push((parameter, piece.bytes.to_vec())),
+        }
+        Ok(())
+    }
+
+    /// Takes a statement's parameters out; their room is held until [`Self::forget`].
+    pub(crate) fn take(&mut self, id: u32) -> Result<LongData, ClientError> {
+        if self.by_statement.is_empty() {
+            return Ok(Vec::new());
+        }
+        let list = self.by_statement.remove(&id).unwrap_or(Ok(Vec::new()))?;
+        let sizes = list.iter().map(|(_, bytes)| bytes.len() + ENTRY_BYTES);
+        self.bytes -= sizes.sum::<usize>();
+        Ok(list)
+    }
+
+    /// Drops a statement's parameters, and the error that waited for it.
+    pub(crate) fn forget(&mut self, id: u32) {
+        drop(self.take(id));
+        if let Some(share) = &mut self.share {
+            share.shrink_to(self.bytes);
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Which changes of a table its placement allows.
+
+use super::check::check_definition;
+use super::steps::shards_of;
+use crate::Refusal;
+use crate::traits::is_word;
+use catalog::{Catalog, KeyType, Placement, SameName, Table};
+use errors::{DdlError, RuleObstacle};
+use sql::Token;
+use sql::ddl::AlterAction;
+
+/// Refuses an ALTER TABLE by which rows would not be where they belong, or shards would differ. Foreign keys
+/// are checked when it runs: what they may refer to depends on the session.
+pub fn check_alter(
+    catalog: &Catalog,
+    table: &Table,
+    actions: &[AlterAction],
+    (text, tokens): (&[u8], &[Token]),
+) -> Result<(), Refusal> {
+    check_definition(text, tokens, table.placement == Placement::Reference)?;
+    let has = |word: &[u8]| tokens.iter().any(|t| is_word(text, *t, word));
+    let (name, is_sharded) = (|| table.name.to_string(), table.sharding().is_some());
+    for action in actions {
+        let refused = match action {
+            AlterAction::Column(column) => {
+                check_column(table, column, has(b"AUTO_INCREMENT"))?;
+                continue;
+            }
+            AlterAction::UniqueKey(columns) => {
+                check_unique(table, columns)?;
+                continue;
+            }
+            AlterAction::NewIds if shards_of(catalog, table).len() > 1 => {
+                DdlError::NewIds { table: name() }
+            }
+            AlterAction::RuleComment if is_sharded => DdlError::RuleComment { table: name() },
+            AlterAction::ExchangePartition if is_sharded => {
+                DdlError::ExchangePartition { table: name() }
+            }
+            AlterAction::RenameTo(_) if actions.len() > 1 => DdlError::RenameWithChanges,
+            _ => continue,
+        };
+        return Err(refused.into());
+    }
+    let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
+    let has_text_key = key.any(|k| matches!(k.kind, KeyType::Text { .. }));
+    match has_text_key && (has(b"CONVERT") || has(b"COLLATE") || has(b"CHARSET")) {
+        true => Err(DdlError::KeyCollation { table: name() }.into()),
+        false => Ok(()),
+    }
+}
+
+/// A unique key has the sharding key, or the ids, which are unique over the shards.
+pub fn check_unique(table: &Table, columns: &[String]) -> Result<(), Refusal> {
+    let has = |name: &str| columns.iter().any(|c| c.is_name(name));
+    let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
+    match key.find(|k| !has(&k.name)) {
+        Some(missing) if !table.sequence_key().is_some_and(has) => {
+            let (table, column) = (table.name.to_string(), missing.name.clone());
+            Err(DdlError::UniqueWithoutKey { table, column }.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A column of the sharding key stays as it is; one whose values are unique because the proxies give them
+/// stays one of ids, and one that triggers use does not become one.
+fn check_column(table: &Table, column: &str, says_ids: bool) -> Result<(), Refusal> {
+    let Some(sharding) = table.sharding() else {
+        return Ok(());
+    };
+    let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
+    let used = table.definition.triggers.iter().find(|t| t.uses_id(column));
+    let is_key = sharding.key_index(column).is_some();
+    let (table, column) = (table.name.to_string(), column.to_string());
+    let refused = match used {
+        _ if is_id && !says_ids => DdlError::IdColumn { table, column },
+        Some(t) if says_ids => {
+            let trigger = t.name.clone();
+            let why = RuleObstacle::TriggerUsesId { trigger, column };
+            DdlError::TriggerApart { table, why }
+        }
+        _ if is_key => DdlError::KeyColumn { table, column },
+        _ => return Ok(()),
+    };
+    Err(refused.into())
+}
