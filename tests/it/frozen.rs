@@ -141,7 +141,7 @@ impl Place {
         let until = Instant::now() + PATIENCE;
         for shard in ["s1", "s2"] {
             let name =
-                format!("shardwright_shard_connections{{shard=\"{shard}\",state=\"leased\"}}");
+                format!("shardwright_pool_connections{{shard=\"{shard}\",state=\"leased\"}}");
             while counter(self.proxy.admin, &name).await > 0 {
                 assert!(Instant::now() < until, "connections to {shard} stay taken");
                 tokio::time::sleep(Duration::from_millis(100)).await;

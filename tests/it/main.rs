@@ -27,6 +27,7 @@ mod escapes;
 mod explain;
 mod failures;
 mod folder;
+mod forbidden_by_rows;
 mod frozen;
 mod gather;
 mod globals;

@@ -436,7 +436,7 @@ async fn who_may_write_may_change_temporary_tables_alone() {
         "DROP TABLE s, h",
         "TRUNCATE h",
         "CREATE TABLE n LIKE s",
-        "RENAME TABLE s TO x, h TO y",
+        "RENAME TABLE s TO x, s TO y",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1142, "{sql}");
     }

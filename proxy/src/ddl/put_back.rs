@@ -3,7 +3,7 @@
 
 use super::Change;
 use super::job::{OF_VALUES, Running};
-use super::on_shard::Ends;
+use super::on_shard::{Answer, Ends};
 use super::rehearsal::is_of_rows;
 use crate::exec::Run;
 use crate::session::Stop;
@@ -74,12 +74,11 @@ impl Change<'_> {
         name: &TableName,
         before: &[(ShardId, String)],
     ) -> Result<Option<Stop>, Stop> {
-        let by_rows =
-            |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_of_rows(err));
-        let mut codes = self.notes.conditions.iter().map(|(_, code, _)| &**code);
-        let changed_values = codes.any(|code| OF_VALUES.contains(&code));
-        let refusal = job.failures.first().cloned();
-        let Some(refusal) = refusal.filter(|_| job.failures.iter().all(by_rows) && !changed_values)
+        let Some(refusal) = job
+            .failures
+            .first()
+            .filter(|_| self.may_put_back(job))
+            .cloned()
         else {
             return Ok(None);
         };
@@ -103,7 +102,7 @@ impl Change<'_> {
                 "ALTER TABLE {} {clauses}",
                 quote_qualified(&name.database, &name.table)
             );
-            let done = self.run_on(shard, &sql, Ends::WithKill).await;
+            let done = self.run_strictly(shard, &sql).await;
             if matches!(done, Err(ShardError::Server { .. })) {
                 self.note_progress(job, i, ShardProgress::Done).await?;
             }
@@ -117,7 +116,34 @@ impl Change<'_> {
         Ok(Some(refusal.into()))
     }
 
-    /// The clauses that make a shard's table what it was, if the session's settings leave their meaning.
+    /// True if every shard has answered, rows alone were in the way, and no value was cut.
+    fn may_put_back(&self, job: &Running) -> bool {
+        let by_rows =
+            |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_of_rows(err));
+        let has_answered = |(_, p): &(ShardId, ShardProgress)| *p != ShardProgress::Pending;
+        let settings = &self.client.settings.all;
+        let sees_warnings = ["max_error_count", "sql_notes"]
+            .iter()
+            .all(|v| settings.get(v) != Some("0"));
+        let mut codes = self.notes.conditions.iter().map(|(_, code, _)| &**code);
+        let cut_values = codes.any(|code| OF_VALUES.contains(&code));
+        job.failures.iter().all(by_rows)
+            && job.shards.iter().all(has_answered)
+            && sees_warnings
+            && !cut_values
+    }
+
+    /// Whatever the session's sql_mode: a value that others have stored since must not be cut.
+    async fn run_strictly(&mut self, shard: ShardId, sql: &str) -> Answer {
+        let mut strict = (*self.client.settings.all).clone();
+        strict.set("sql_mode", "'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO'");
+        let own = std::mem::replace(&mut self.client.settings.all, self.worker.intern(strict));
+        let done = self.run_on(shard, sql, Ends::WithKill).await;
+        self.client.settings.all = own;
+        done
+    }
+
+    /// The clauses that make a shard's table what it was, unless the session's character set changes them.
     async fn way_back(
         &self,
         shard: ShardId,
@@ -127,10 +153,7 @@ impl Change<'_> {
         let (_, before) = before.iter().find(|(s, _)| *s == shard)?;
         let now = self.definition_on(shard, name).await?;
         let clauses = reverse(before, &now, self.worker.flavor.get())?;
-        let settings = &self.client.settings;
-        let is_misread = !settings.utf8 && !clauses.is_ascii()
-            || settings.mode.no_backslash_escapes && clauses.contains('\\');
-        (!is_misread).then_some(clauses)
+        (self.client.settings.utf8 || clauses.is_ascii()).then_some(clauses)
     }
 
     async fn note_progress(

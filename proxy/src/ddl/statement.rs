@@ -48,6 +48,8 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
     if let Some(done) = temporary::run(s, ddl, run).await {
         return done;
     }
+    // It may have been admitted as a statement about temporary tables.
+    s.client.authorize(run.catalog, &run.plan.privileges)?;
     if std::str::from_utf8(run.text).is_err() {
         return Err(DdlError::TextNotUtf8.into());
     }

@@ -39,7 +39,8 @@ pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done
             temporary: true, ..
         } => return Some(one::run(s, shard, None, run).await),
         Ddl::DropTable { tables, .. } => about(s, shard, tables.iter(), ddl, run).await,
-        Ddl::RenameTable { pairs, .. } => {
+        // MySQL renames permanent tables alone.
+        Ddl::RenameTable { pairs, .. } if s.worker.flavor.get().mariadb => {
             about(s, shard, pairs.iter().map(|(from, _)| from), ddl, run).await
         }
         Ddl::AlterTable { table, .. }

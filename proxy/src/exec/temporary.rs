@@ -5,12 +5,16 @@ use crate::session::{Session, Stop};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
 use router::Plan;
+use shard::ShardError;
 use sql::ObjectName;
 use sql::ddl::Ddl;
 use sql::ident::{quote_name, quote_qualified};
 
 /// How a server begins the definition of a temporary table.
 const DEFINITION: &str = "CREATE TEMPORARY TABLE ";
+
+/// Errors of a statement that was ended, or ran out of time or memory, before it had an answer.
+const INTERRUPTED: [u16; 8] = [1037, 1041, 1053, 1290, 1317, 1927, 1969, 3024];
 
 /// The shards where the session may have temporary tables.
 pub(crate) fn homes(s: &Session) -> Vec<ShardId> {
@@ -40,7 +44,14 @@ pub(crate) async fn authorize_own(
     refused: Stop,
 ) -> Result<(), Stop> {
     let tables = match &run.plan.plan {
-        Plan::Ddl(d) if !matches!(d.ddl, Ddl::CreateTable(_)) => named(&d.ddl),
+        Plan::Ddl(d) => match &d.ddl {
+            Ddl::CreateTable(_) => Vec::new(),
+            // MySQL renames permanent tables alone; a later pair may mean one that is uncovered by then.
+            Ddl::RenameTable { pairs, .. } if pairs.len() > 1 || !s.worker.flavor.get().mariadb => {
+                Vec::new()
+            }
+            other => named(other),
+        },
         _ => Vec::new(),
     };
     let needed = run.plan.privileges.of_temporary_tables();
@@ -80,7 +91,11 @@ async fn definition_there(
         Ok(text) => Ok(text
             .starts_with(DEFINITION)
             .then(|| schema::with_backticks(text))),
-        Err(shard::ShardError::Server { .. }) => Ok(None),
+        // Taken for "no temporary table", it would turn the statement on the permanent one.
+        Err(ShardError::Server { err, .. }) if INTERRUPTED.contains(&err.code) => {
+            Err(Stop::Server(err))
+        }
+        Err(ShardError::Server { .. }) => Ok(None),
         Err(e) => Err(s.branches.lost(shard, e).await),
     }
 }
