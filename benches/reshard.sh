@@ -1,80 +1,85 @@
 #!/usr/bin/env bash
-# Moving rows under load: how long statements wait for a switch, over many of them, and how fast rows are copied,
-# beside `mariadb-dump | mariadb` between the same two servers.
+# Moving rows: how fast they are copied, beside `mariadb-dump | mariadb` between the same two servers; what throttled
+# copying costs the applications; and how long statements wait for a switch, over many of them, under oltp_read_write
+# and transfers between shards.
 #
-#   benches/reshard.sh [-n switches] [-r rows] [-c clients]
+#   [BIN=target/release] benches/reshard.sh [-n switches] [-r rows] [-c clients] [-p work percent] [-s seconds]
 #
-# Needs: mariadb-server, sysbench, python3, target/release/{shardwright,shardctl}. Everything on loopback.
+# Needs: mariadb-server, sysbench, $BIN/{shardwright,shardctl}. Everything on loopback.
 set -euo pipefail
-switches=20 rows=400000 clients=4
-while getopts n:r:c: o; do case $o in
-  n) switches=$OPTARG ;; r) rows=$OPTARG ;; c) clients=$OPTARG ;;
+switches=50 rows=200000 clients=4 percent=10 seconds=8
+while getopts n:r:c:p:s: o; do case $o in
+  n) switches=$OPTARG ;; r) rows=$OPTARG ;; c) clients=$OPTARG ;; p) percent=$OPTARG ;; s) seconds=$OPTARG ;;
   *) exit 2 ;; esac; done
-cd "$(dirname "$0")/.."
-bin=$PWD/target/release
-dir=$(mktemp -d)
 port=23307 admin=23080
-stop() {
-  "$bin/shardwright" quickstart --stop --dir "$dir/q" >/dev/null || true
-  rm -rf "$dir"
-}
-trap stop EXIT
-"$bin/shardwright" quickstart --shards 3 --dir "$dir/q" --mysql-port $port --admin-port $admin --no-demo --detach \
-  --shard-option innodb-buffer-pool-size=1G >/dev/null
-ctl() { "$bin/shardctl" --endpoint 127.0.0.1:$admin "$@"; }
-sql() { mariadb --no-defaults -h127.0.0.1 -uroot -P"${2:-$port}" -e "$1"; }
-bench() {
-  sysbench "$1" --mysql-host=127.0.0.1 --mysql-port=$port --mysql-user=root --mysql-db=sbtest --tables=1 \
-    --table-size="$rows" --threads="$clients" --mysql-ignore-errors=1205,1213,1412 "${@:2}"
-}
-sql "CREATE DATABASE sbtest"
-sql "CREATE SHARDING RULE FOR sbtest.sbtest1 HASH (id) ON (s1, s2)"
-bench oltp_read_write --threads=1 prepare >/dev/null
-s1=$(cat "$dir/q/shards/s1/port") s3=$(cat "$dir/q/shards/s3/port")
+source "$(dirname "$0")/moving.sh"
+quietly quickstart --shards 3 --mysql-port $port --admin-port $admin --no-demo --detach
 
-# Without load: the copy, and what everybody would do by hand.
-seconds() { python3 -c "import sys, time; print('%.2f' % (time.time() - float(sys.argv[1])))" "$1"; }
-sql "CREATE DATABASE by_hand" "$s3"
-began=$(date +%s.%N)
-mariadb-dump --no-defaults -h127.0.0.1 -uroot -P"$s1" --single-transaction sbtest sbtest1 |
-  mariadb --no-defaults -h127.0.0.1 -uroot -P"$s3" by_hand
-by_hand=$(seconds "$began")
-half=$(mariadb --no-defaults -h127.0.0.1 -uroot -P"$s3" -Ne "SELECT COUNT(*) FROM by_hand.sbtest1")
-sql "DROP DATABASE by_hand" "$s3"
-began=$(date +%s.%N)
-ctl reshard start --rule sbtest.sbtest1 'HASH (id) ON (s3)' --wait >/dev/null 2>&1
-copied=$(seconds "$began")
-python3 -c "
-by_hand, ours = $half / $by_hand, $rows / $copied
-print('dump and load: %d rows/s; copied and compared from two shards: %d rows/s, %.2f of that' % (by_hand, ours, ours / by_hand))"
-job=$(ctl reshard status --output json | python3 -c "import json, sys; print(json.load(sys.stdin)[0]['job'])")
-ctl reshard cancel "$job" >/dev/null
-while [ "$(ctl reshard status)" != none ]; do sleep 0.2; done
+prepare() { # database, rows, shards
+  sql "CREATE DATABASE $1; CREATE SHARDING RULE FOR $1.sbtest1 HASH (id) ON ($3)"
+  quietly "${sysbench[@]}" oltp_read_write --mysql-db="$1" --table-size="$2" prepare
+}
+now() { ctl reshard status --output json | field "$1"; }
+cancel() {
+  quietly ctl reshard cancel "$(now job)"
+  wait_until is_over
+}
 
-# Under load: a switch after the other.
-sql "TRUNCATE TABLE sbtest.sbtest1"
-rows=20000
-sql "DROP TABLE sbtest.sbtest1"
-sql "CREATE SHARDING RULE FOR sbtest.sbtest1 HASH (id) ON (s1, s2)"
-bench oltp_read_write --threads=1 prepare >/dev/null
-bench oltp_read_write --time=$((switches * 12)) --report-interval=0 --percentile=99 run >"$dir/load" &
-load=$!
-for n in $(seq "$switches"); do
-  on='(s1, s2)'
-  [ $((n % 2)) = 1 ] && on='(s2, s3)'
-  ctl reshard start --rule sbtest.sbtest1 "HASH (id) ON $on" --auto --wait >/dev/null 2>&1
-  sleep 1.5 # until the figures are noted
-  ctl reshard status --output json |
-    python3 -c "import json, sys; r = json.load(sys.stdin)[0]; print(r['job'], r['pause_ms'], r['attempts_given_up'])"
-  ctl reshard finish "$(ctl reshard status --output json | python3 -c "import json, sys; print(json.load(sys.stdin)[0]['job'])")" --yes >/dev/null
-  while [ "$(ctl reshard status)" != none ]; do sleep 0.1; done
+# Without load: the copy, and the same by hand.
+prepare large "$rows" "s1, s2"
+to_s3=(reshard start --rule large.sbtest1 'HASH (id) ON (s3)')
+sql "CREATE DATABASE by_hand" "$(port_of s3)"
+began=$EPOCHREALTIME
+mariadb-dump --no-defaults -h127.0.0.1 -uroot -P"$(port_of s1)" --single-transaction large sbtest1 |
+  mariadb --no-defaults -h127.0.0.1 -uroot -P"$(port_of s3)" by_hand
+by_hand=$(seconds_since "$began")
+half=$(sql "SELECT COUNT(*) FROM by_hand.sbtest1; DROP DATABASE by_hand" "$(port_of s3)")
+began=$EPOCHREALTIME
+quietly ctl "${to_s3[@]}" --wait
+awk "BEGIN { by_hand = $half / $by_hand; ours = $rows / $(seconds_since "$began")
+  printf \"dump and load: %d rows/s; copied and compared from two shards: %d rows/s, %.2f of that\n\",
+    by_hand, ours, ours / by_hand }"
+cancel
+
+# Throttled copying, between two runs without a job.
+p99() {
+  "${sysbench[@]}" oltp_read_write --mysql-db=large --table-size="$rows" --threads="$clients" --time="$seconds" \
+    --percentile=99 run | awk '/99th/ { print $3 }'
+}
+first=$(p99)
+quietly ctl "${to_s3[@]}" --work-percent-max "$percent"
+beside=$(p99) copied=$(now copied) stage=$(now stage)
+cancel
+last=$(p99)
+awk -v stage="$stage" "BEGIN { printf \"p99 without a job: $first and $last ms; with --work-percent-max $percent: $beside ms, \" \
+  \"%.2f of their mean ($copied rows copied, stage at the end %s)\n\", 2 * $beside / ($first + $last), stage }"
+sql "DROP DATABASE large"
+
+# One switch after the other: small tables go there and back, and another one stays on the same servers.
+small=4000
+prepare small $small "s1, s2"
+prepare stays $small "s1, s2, s3"
+sql "CREATE DATABASE bank; CREATE TABLE bank.account (id INT PRIMARY KEY, balance BIGINT NOT NULL) SHARD BY HASH (id) ON (s1, s2);
+     INSERT INTO bank.account VALUES $(seq 1000 | sed 's/.*/(&,1000)/' | paste -sd,)"
+ids_on() { sql "SELECT id FROM bank.account" "$(port_of "$1")" | paste -sd' '; }
+start_load oltp_read_write oltp_read_write --mysql-db=small --table-size=$small --threads="$clients"
+start_load transfers benches/transfer.lua --mysql-db=bank --db-ps-mode=disable --threads=2 \
+  --left="$(ids_on s1)" --right="$(ids_on s2)"
+start_load "updates of a table that stays" oltp_update_non_index --mysql-db=stays --table-size=$small --rate=100
+on='HASH (id) ON (s2, s3)'
+for _ in $(seq $(((switches + 1) / 2))); do
+  quietly ctl reshard start --rule small.sbtest1 "$on" --rule bank.account "$on" --auto --wait
+  wait_until pauses_are_noted
+  now pause_ms
+  quietly ctl reshard rollback "$(now job)"
+  wait_until is_over
+  ctl reshard history --output json | field pause_ms | sed -n 1p
 done >"$dir/pauses"
-kill $load 2>/dev/null || true
-python3 - "$dir/pauses" <<'PY'
-import sys
-rows = [line.split() for line in open(sys.argv[1])]
-pauses = sorted(int(r[1]) for r in rows)
-at = lambda p: pauses[min(len(pauses) - 1, int(len(pauses) * p))]
-print(f"{len(pauses)} switches: statements waited p50 {at(.5)} ms, p99 {at(.99)} ms; "
-      f"{sum(int(r[2]) for r in rows)} attempts were given up")
-PY
+given_up=$(ctl audit --limit 10000 | grep -c 'has given up an attempt' || true)
+sort -n "$dir/pauses" | awk -v given_up="$given_up" '{ ms[NR] = $1 } END {
+  printf "%d switches: statements waited p50 %d ms, p99 %d ms; %d attempts were given up\n",
+    NR, ms[int(NR * 0.5) + 1], ms[int(NR * 0.99) + 1], given_up }'
+for load in oltp_read_write transfers "updates of a table that stays"; do end_load "$load"; done
+total=$(sql "SELECT SUM(balance) FROM bank.account") count=$(sql "SELECT COUNT(*) FROM small.sbtest1")
+[ "$total $count" = "1000000 $small" ] || { echo "money or rows were made or lost: $total, $count"; exit 1; }
+echo "no money and no row was made or lost"

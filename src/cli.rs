@@ -6,6 +6,11 @@ use std::io::{BufRead, IsTerminal};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+/// Where a quickstart has its data unless --dir is given.
+pub(crate) const QUICKSTART_DIR: &str = ".shardwright";
+/// Where shardctl looks unless --endpoint is given.
+pub(crate) const QUICKSTART_ADMIN_PORT: u16 = 8080;
+
 /// Sharded SQL behind one MySQL endpoint.
 #[derive(Debug, Parser)]
 #[command(name = "shardwright", version, about)]
@@ -24,6 +29,7 @@ pub(crate) enum Command {
     /// Start private MariaDB shards, the proxy and a demo database on this machine.
     #[command(
         after_help = "Examples:\n  shardwright quickstart --shards 4 --detach\n  \
+        shardwright quickstart --add-shards 2 --spread\n  \
         shardwright quickstart --stop\n  shardwright quickstart --fresh"
     )]
     Quickstart(QuickstartArgs),
@@ -58,13 +64,13 @@ pub(crate) struct QuickstartArgs {
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) shards: u16,
     /// Folder for data, logs and process ids.
-    #[arg(long, default_value = ".shardwright")]
+    #[arg(long, default_value = QUICKSTART_DIR)]
     pub(crate) dir: PathBuf,
     /// Port for MySQL clients, on 127.0.0.1.
     #[arg(long, default_value_t = 3307)]
     pub(crate) mysql_port: u16,
     /// Port for /healthz, /readyz and /metrics, on 127.0.0.1.
-    #[arg(long, default_value_t = 8080)]
+    #[arg(long, default_value_t = QUICKSTART_ADMIN_PORT)]
     pub(crate) admin_port: u16,
     /// Return when everything is ready, and leave it running.
     #[arg(long)]
@@ -76,6 +82,10 @@ pub(crate) struct QuickstartArgs {
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["detach", "fresh", "stop"],
         value_parser = clap::value_parser!(u16).range(1..=16))]
     pub(crate) add_shards: Option<u16>,
+    /// With --add-shards: then spread the rows over all shards, and show how far that is. Ways back of
+    /// earlier redistributions end.
+    #[arg(long, requires = "add_shards")]
+    pub(crate) spread: bool,
     /// Throw the data of an earlier start away.
     #[arg(long)]
     pub(crate) fresh: bool,

@@ -330,12 +330,7 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     }
     line("    CREATE TABLE mine (id BIGINT PRIMARY KEY, v TEXT) SHARD BY HASH (id);");
     line("");
-    line("  Grow to twice the shards, while applications go on:");
-    line(
-        "    shardwright quickstart --add-shards 2 && shardctl reshard start --spread --auto --wait",
-    );
-    line("");
     let port = address.port().to_string();
-    out.replace("PORT", &port)
-        .replace("ADMIN", &args.admin_port.to_string())
+    let out = out.replace("PORT", &port);
+    out.replace("ADMIN", &args.admin_port.to_string()) + &grow::commands(args, servers.len())
 }

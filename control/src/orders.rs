@@ -109,6 +109,9 @@ impl Orders {
             dry_run,
             expected_epoch,
         } = asked;
+        if let Order::AimReshard { job, goal } = order {
+            self.check_not_paused(job, goal)?;
+        }
         let (answer, mut notes) = match order {
             Order::ImportTable { .. }
             | Order::ImportDatabase { .. }
@@ -116,7 +119,8 @@ impl Orders {
             | Order::Reshard { .. }
             | Order::ResolveTransaction { .. } => {
                 self.check_epoch(expected_epoch)?;
-                self.on_shards(who, order, dry_run).await?
+                self.on_shards(who, order, (dry_run, expected_epoch))
+                    .await?
             }
             Order::AimReshard {
                 job,
@@ -177,7 +181,7 @@ impl Orders {
         &self,
         who: &str,
         order: Order,
-        dry_run: bool,
+        (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<(Answer, Vec<String>), MetaError> {
         match order {
             Order::ImportTable {
@@ -222,7 +226,7 @@ impl Orders {
                 self.visits.resolve(ending).await
             }
             Order::Reshard { what, auto, limits } => {
-                let wanted = self.reshard(who, (what, auto, limits), dry_run)?;
+                let wanted = self.reshard(who, (what, auto, limits), (dry_run, expected_epoch))?;
                 self.visits.reshard(wanted).await
             }
             _ => Err(invalid("no shard is read for it")),
@@ -244,7 +248,7 @@ impl Orders {
         &self,
         who: &str,
         (what, auto, limits): (ReshardWhat, bool, LimitChange),
-        dry_run: bool,
+        (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<reshard::Wanted, MetaError> {
         let asked = match &what {
             ReshardWhat::Rules { tables } => tables.clone(),
@@ -259,7 +263,21 @@ impl Orders {
             limits: limits.on(&ReshardLimits::default()),
             who: who.to_string(),
             dry_run,
+            expected_epoch,
         })
+    }
+
+    /// An order to switch must not seem to be carried out, and wait without end.
+    fn check_not_paused(&self, job: u64, goal: Goal) -> Result<(), MetaError> {
+        let catalog = self.cluster.catalog();
+        let known = catalog.reshards.get(&JobId(job));
+        let switches = matches!(goal, Goal::Switched | Goal::SwitchedBack);
+        match switches && known.is_some_and(|r| r.asked.limits.paused) {
+            true => Err(invalid(format!(
+                "redistribution {job} is paused: go on with `shardctl reshard resume {job}` first"
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn check_epoch(&self, expected: Option<u64>) -> Result<(), MetaError> {

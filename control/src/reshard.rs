@@ -18,7 +18,7 @@ use meta_client::MetaError;
 use part::{key_values, with_partition_on};
 use rebalance::advice::{PartitionWeights, spread};
 use rebalance::examine::{Examined, examine};
-use rebalance::one_key::with_key_on;
+use rebalance::one_key::{with_key_on, with_slots_on};
 use rebalance::rehearse::{Rehearsal, rehearse};
 use referred::with_referred;
 use schema::{key, rule};
@@ -38,6 +38,8 @@ pub(crate) struct Wanted {
     pub who: String,
     /// Only look.
     pub dry_run: bool,
+    /// The catalog must be at this epoch still when the servers have been examined.
+    pub expected_epoch: Option<u64>,
 }
 
 fn refused(why: impl Into<String>) -> MetaError {
@@ -70,9 +72,10 @@ pub(crate) async fn start(
     }
     let (room, too_full) = forecast::room(&found);
     let mut notes: Vec<_> = found.iter().flat_map(described).chain(room).collect();
-    notes.extend(forecast::time(&found, &wanted.limits, &state.past_reshards));
+    let (time, too_short) = forecast::time(&found, &wanted.limits, &state.past_reshards);
+    notes.extend(time);
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
-    let obstacles: BTreeSet<_> = obstacles.chain(too_full).collect();
+    let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();
     if !obstacles.is_empty() {
         return Err(refused(Vec::from_iter(obstacles).join("; ")));
     }
@@ -84,12 +87,16 @@ pub(crate) async fn start(
     let mut answer = Answer::Done {
         epoch: catalog.epoch,
     };
+    let mut epoch = wanted.expected_epoch;
     for job in jobs {
         if wanted.dry_run {
             break;
         }
         let change = Change::Catalog(Command::StartReshard(job.clone()));
-        answer = cluster.meta.submit(&wanted.who, change, None).await?;
+        answer = cluster
+            .meta
+            .submit(&wanted.who, change, epoch.take())
+            .await?;
         // It has begun, whether its number is known or not.
         let now = cluster.meta.state().await;
         let now = now.map_or_else(|_| cluster.catalog(), |state| Arc::new(state.catalog));
@@ -149,36 +156,28 @@ fn jobs(
     }
     let tables = match &wanted.what {
         ReshardWhat::Spread { table, by_load } => {
-            let all: Vec<_> = enabled(catalog, None);
-            let is_worth_it =
-                |t: &Vec<_>| !by_load || !of_group(catalog, t, loads).moves.is_empty();
-            groups(catalog, table.as_deref())?
-                .into_values()
-                .filter(is_worth_it)
-                .map(|tables| {
-                    let text = format!("spread {}", names(&tables));
-                    let weights = weights(&tables, loads);
-                    let moved = by_function(&tables, |f| spread(f, &all, &weights))?;
-                    Ok((text, moved))
-                })
-                .collect::<Result<Vec<_>, String>>()?
+            evened_out(catalog, table.as_deref(), (*by_load, loads))?
         }
-        ReshardWhat::Drain { shard } => drained(catalog, shard)?,
+        ReshardWhat::Drain { shards } => drained(catalog, shards)?,
         ReshardWhat::Remove { .. } => Vec::new(),
         ReshardWhat::Move {
             table,
             partition,
             shard,
         } => {
-            let to = shard_id(catalog, shard)?;
-            let groups = groups(catalog, Some(table))?;
-            let tables = groups.into_values().next().unwrap_or_default();
-            let moved = by_function(&tables, |f| with_partition_on(f, partition, to))?;
-            let text = format!(
-                "move partition {partition} of {} to {shard}",
-                names(&tables)
-            );
-            vec![(text, moved)]
+            let change = |f: &Function, to| with_partition_on(f, partition, to);
+            let what = format!("partition {partition}");
+            vec![one_part(catalog, (table, &what), shard, change)?]
+        }
+        ReshardWhat::Slots {
+            table,
+            first,
+            last,
+            shard,
+        } => {
+            let change = |f: &Function, to| with_slots_on(f, *first..=*last, to);
+            let what = format!("slots {first}-{last}");
+            vec![one_part(catalog, (table, &what), shard, change)?]
         }
         ReshardWhat::Key { table, key, shard } => vec![one_key(catalog, (table, key), shard)?],
         ReshardWhat::Rules { .. } => vec![by_rules(catalog, &wanted.rules)?],
@@ -207,6 +206,43 @@ fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
     Ok(catalog.shard_named(name).ok_or_else(unknown)?.id)
 }
 
+/// The table group of `table`, or every one, on all shards that are enabled.
+fn evened_out(
+    catalog: &Catalog,
+    table: Option<&str>,
+    (by_load, loads): (bool, &PartitionLoads),
+) -> Result<Vec<(String, Vec<Moved>)>, String> {
+    let all = enabled(catalog, &[]);
+    let is_worth_it = |t: &Vec<_>| !by_load || !of_group(catalog, t, loads).moves.is_empty();
+    groups(catalog, table)?
+        .into_values()
+        .filter(is_worth_it)
+        .map(|tables| {
+            let text = format!("spread {}", names(&tables));
+            let weights = weights(&tables, loads);
+            let moved = by_function(&tables, |f| spread(f, &all, &weights))?;
+            Ok((text, moved))
+        })
+        .collect()
+}
+
+/// The table group of `table` with `what` on another shard.
+fn one_part(
+    catalog: &Catalog,
+    (table, what): (&str, &str),
+    shard: &str,
+    change: impl Fn(&Function, ShardId) -> Result<Function, String>,
+) -> Result<(String, Vec<Moved>), String> {
+    let to = shard_id(catalog, shard)?;
+    let groups = groups(catalog, Some(table))?;
+    let tables = groups.into_values().next().unwrap_or_default();
+    let moved = by_function(&tables, |f| change(f, to))?;
+    Ok((
+        format!("move {what} of {} to {shard}", names(&tables)),
+        moved,
+    ))
+}
+
 /// The table group of `table` with one key on another shard.
 fn one_key(
     catalog: &Catalog,
@@ -230,9 +266,9 @@ fn names(tables: &[Arc<Table>]) -> String {
     names.join(", ")
 }
 
-fn enabled(catalog: &Catalog, except: Option<ShardId>) -> Vec<ShardId> {
+fn enabled(catalog: &Catalog, except: &[ShardId]) -> Vec<ShardId> {
     let all = catalog.shards.values();
-    let all = all.filter(|s| !s.disabled && Some(s.id) != except);
+    let all = all.filter(|s| !s.disabled && !except.contains(&s.id));
     all.map(|s| s.id).collect()
 }
 
@@ -301,26 +337,31 @@ fn by_function(
     Ok(out)
 }
 
-fn drained(catalog: &Catalog, shard: &str) -> Result<Vec<(String, Vec<Moved>)>, String> {
-    let from = shard_id(catalog, shard)?;
-    let others = enabled(catalog, Some(from));
+fn drained(catalog: &Catalog, shards: &[String]) -> Result<Vec<(String, Vec<Moved>)>, String> {
+    let from = shards.iter().map(|name| shard_id(catalog, name));
+    let from = from.collect::<Result<Vec<_>, _>>()?;
+    let (others, shards) = (enabled(catalog, &from), shards.join(", "));
     let to = *others.first().ok_or("no other shard takes rows")?;
     let mut out = Vec::new();
+    let is_drained = |shard: &ShardId| from.contains(shard);
     for tables in groups(catalog, None)?.into_values() {
-        let uses = |t: &Arc<Table>| t.sharding().is_some_and(|s| s.shards().contains(&from));
+        let uses = |t: &Arc<Table>| {
+            t.sharding()
+                .is_some_and(|s| s.shards().iter().any(is_drained))
+        };
         if !tables.iter().any(uses) {
             continue;
         }
         let moved = by_function(&tables, |f| spread(f, &others, &PartitionWeights::new()))?;
-        out.push((format!("drain {shard}: {}", names(&tables)), moved));
+        out.push((format!("drain {shards}: {}", names(&tables)), moved));
     }
     // Single tables stay together: statements join them.
     let single = catalog.tables.values();
-    let single = single.filter(|t| t.placement == Placement::Single(from));
+    let single = single.filter(|t| matches!(&t.placement, Placement::Single(s) if is_drained(s)));
     let single: Vec<Moved> = single
         .map(|t| Moved::new(t, Placement::Single(to), t.auto_increment.clone()))
         .collect();
-    out.push((format!("drain {shard}: single tables"), single));
+    out.push((format!("drain {shards}: single tables"), single));
     Ok(out)
 }
 

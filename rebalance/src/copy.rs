@@ -46,6 +46,7 @@ pub(crate) struct Shared {
     pub rows_per_second: Cell<u64>,
     /// Part of the time in which each lane may copy.
     pub work_percent: Cell<u8>,
+    pub streams: throttle::Streams,
     /// Held for each step where a row may change its shard and keep its primary key: two lanes must not have
     /// different opinions of it.
     pub one_at_a_time: tokio::sync::Mutex<()>,
@@ -143,7 +144,7 @@ impl Lane {
 
     /// Copies until something fails.
     pub(crate) async fn run(mut self) {
-        let state = self.state.clone();
+        let (state, shared) = (self.state.clone(), self.shared.clone());
         let (mut last_stretch, mut ended) = ((0, Duration::ZERO), Instant::now());
         loop {
             // By the limits of now: one that is lifted ends the rest.
@@ -153,9 +154,10 @@ impl Lane {
                 let _turn = state.turn.lock().await;
                 let changed = self.copy_changes().await?;
                 let began = Instant::now();
-                let copied = match self.shared.is_paused.get() || began < rests_until {
-                    true => None,
-                    false => self.copy_stretch().await?,
+                let rests = shared.is_paused.get() || began < rests_until;
+                let copied = match shared.streams.begin() {
+                    Some(_counted) if !rests => self.copy_stretch().await?,
+                    _ => None,
                 };
                 Ok::<_, Trouble>((changed, copied, began.elapsed()))
             };

@@ -10,6 +10,7 @@ use crate::conns::{Role, Servers};
 use crate::copy::{LaneState, Shared};
 use crate::counters::{self, Counters};
 use crate::fence::Fence;
+use crate::locks::{no_wait, try_lock, wait_briefly};
 use crate::names::quoted;
 use crate::store::Place;
 use crate::table::{MovingTable, Route};
@@ -128,24 +129,16 @@ async fn undo_on(servers: &Servers, route: &Route, shard: ShardId) -> Result<(),
     Ok(())
 }
 
-/// For servers that know no NOWAIT.
-pub(crate) async fn wait_briefly(conn: &mut ServerConn) -> Result<(), Trouble> {
-    if no_wait(conn).is_empty() {
-        conn.run("SET SESSION lock_wait_timeout = 1").await?;
-    }
-    Ok(())
-}
-
 /// Locks what a shard has of the tables that are held.
 pub(crate) async fn lock(
-    route: &Route,
+    (servers, route): (&Servers, &Route),
     shard: ShardId,
     conn: &mut ServerConn,
 ) -> Result<(), Trouble> {
-    if let Some(lock) = route.locks_on(shard) {
-        conn.run(&format!("{lock}{}", no_wait(conn))).await?;
+    match route.locks_on(shard) {
+        Some(lock) => try_lock((servers, shard), conn, &lock).await,
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// Foreign keys and triggers that a copy is to have.
@@ -166,14 +159,6 @@ fn of_what_comes(table: &MovingTable, shard: ShardId) -> Option<Kept<'_>> {
 
 fn has_foreign_keys(route: &Route) -> bool {
     route.tables.iter().any(|t| !t.foreign_keys.is_empty())
-}
-
-/// Where a server can refuse at once what it would have to wait for.
-pub(crate) fn no_wait(conn: &ServerConn) -> &'static str {
-    match conn.version.contains("MariaDB") {
-        true => " NOWAIT",
-        false => "",
-    }
 }
 
 async fn exists(conn: &mut ServerConn, table: &TableName) -> Result<bool, Trouble> {
@@ -244,13 +229,14 @@ impl<'r> Cutover<'r> {
     pub(crate) async fn while_held(
         &mut self,
         epoch: u64,
-        until: Instant,
+        (until, transactions_wait): (Instant, Duration),
         comparison: &mut Comparison,
         doubts: &BTreeSet<Doubt>,
     ) -> Result<(), Trouble> {
         let held = self.route.held();
         wait_for_epoch((self.servers, self.peers), held, epoch, until).await?;
-        self.prove_unused(until).await?;
+        let unused_by = Instant::now() + transactions_wait;
+        self.prove_unused(unused_by.min(until)).await?;
         let route = self.route;
         let ended = on_all(&mut self.conns, |_, conn| images::end(conn, route, until));
         all(ended.await)?;
@@ -273,12 +259,10 @@ impl<'r> Cutover<'r> {
 
     /// Waits until no transaction has used the tables: for a moment they are all locked at once.
     async fn prove_unused(&mut self, until: Instant) -> Result<(), Trouble> {
-        // A transaction that is long will be longer: nobody waits for it for all of the time that there is.
-        let now = Instant::now();
-        let until = now + until.saturating_duration_since(now) / 2;
-        let route = self.route;
+        let of = (self.servers, self.route);
         loop {
-            let lock = |shard, conn| lock(route, shard, conn);
+            let began = Instant::now();
+            let lock = |shard, conn| lock(of, shard, conn);
             let mut locked = on_all(&mut self.conns, lock).await;
             locked.extend(on_all(&mut self.others, lock).await);
             for conns in [&mut self.conns, &mut self.others] {
@@ -293,7 +277,8 @@ impl<'r> Cutover<'r> {
             let others = locked.into_iter().filter(|(_, r)| !is_in_use(r));
             all(others.collect())?;
             let Some(shard) = in_use else { return Ok(()) };
-            if Instant::now() > until {
+            // Where the server has waited, another round would take as long again.
+            if Instant::now() + began.elapsed() > until {
                 let shard = self.servers.name(shard);
                 return Err(Trouble::in_use(format!(
                     "a transaction on {shard} still uses the tables"

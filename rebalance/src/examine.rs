@@ -8,7 +8,7 @@ use crate::leave::only_there;
 use crate::moves::concerned;
 use crate::prepare::{beyond_copies, definition};
 use crate::table::{MovingTable, Route};
-use crate::triggers;
+use crate::{privileges, settings, triggers};
 use catalog::reshard::{Moved, NewReshard, Reshard, ReshardPhase};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
@@ -17,26 +17,10 @@ use schema::server_changes;
 use schema::shadow::LOSSY_CHARSETS;
 use schema::size::of_table;
 use schema::users::{Spread, in_the_way};
-use shard::{ServerConn, ShardDirectory};
+use shard::ShardDirectory;
 use sql::Flavor;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// What must be so on every server whose rows move: the setting, the value, and what it is needed for.
-const WANTED: [(&str, &str, &str); 4] = [
-    ("log_bin", "1", "changes are found in the binary log"),
-    (
-        "binlog_format",
-        "ROW",
-        "statements in the log do not name the rows",
-    ),
-    ("log_bin_compress", "0", "a compressed log is not read"),
-    (
-        "binlog_row_image",
-        "FULL",
-        "the log would not have the keys of all rows",
-    ),
-];
 
 /// What it takes to take a table's foreign keys from one copy and give them to the other, about.
 const KEYS_MS: u32 = 100;
@@ -65,6 +49,8 @@ pub struct Examined {
     pub obstacles: Vec<String>,
     /// Room on the disks of shards by their names, where their servers show it.
     pub free_bytes: BTreeMap<String, u64>,
+    /// After how long shards purge their binary log, where they do.
+    pub log_retention_s: BTreeMap<String, u64>,
 }
 
 /// Looks at the tables, as the catalog has them, and at the servers.
@@ -102,37 +88,28 @@ pub async fn examine(
             out.obstacles.push(why);
             // What the servers lack is to be known at once, too.
             for shard in catalog.shard_ids() {
-                of_server(&mut servers.plain(shard).await?, &mut out.obstacles).await?;
+                of_server((&servers, shard), &asked.tables, &mut out).await?;
             }
             return Ok(out);
         }
     };
-    let concerned = match asked.leaves.is_empty() {
-        true => route.concerned(),
-        false => asked.leaves.clone(),
-    };
-    let beyond = beyond_reach(&servers, &concerned, None).await?;
-    out.obstacles.extend(beyond.map(|b| b.why));
-    for shard in &asked.leaves {
-        let alone = only_there(&servers, &catalog, *shard).await?;
-        out.obstacles.extend(alone);
-    }
     if !asked.leaves.is_empty() {
+        let beyond = beyond_reach(&servers, &asked.leaves, None).await?;
+        out.obstacles.extend(beyond.map(|b| b.why));
+        for shard in &asked.leaves {
+            let alone = only_there(&servers, &catalog, *shard).await?;
+            out.obstacles.extend(alone);
+        }
         return Ok(out);
     }
-    let found = in_the_servers(&servers, (&catalog, &route), &reshard).await?;
-    out.obstacles.extend(found);
     out.obstacles.extend(too_many_keys(&route, asked));
-    for shard in concerned {
-        let mut conn = servers.plain(shard).await?;
-        of_server(&mut conn, &mut out.obstacles).await?;
-        if let Some(disk) = conn.disk_space().await? {
-            out.free_bytes.insert(servers.name(shard), disk.free_bytes);
-        }
+    for shard in route.concerned() {
+        of_server((&servers, shard), &asked.tables, &mut out).await?;
     }
-    for table in &route.tables {
-        let estimate = estimate(&servers, table, &mut out.obstacles).await?;
-        out.estimates.push(estimate);
+    match of_tables(&servers, (&catalog, &route), &reshard, &mut out).await {
+        // A privilege that is missing must not hide the list that names it.
+        Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
+        done => done?,
     }
     out.obstacles.sort();
     out.obstacles.dedup();
@@ -271,23 +248,40 @@ async fn estimate(
     })
 }
 
-async fn of_server(conn: &mut ServerConn, out: &mut Vec<String>) -> Result<(), Trouble> {
-    for (name, good, why) in WANTED {
-        let sql = format!("SHOW GLOBAL VARIABLES LIKE '{name}'");
-        let rows = conn.run(&sql).await?.text_rows()?;
-        // Not every server has every setting.
-        let Some(value) = rows.first().and_then(|r| r.get(1)) else {
-            continue;
-        };
-        let value = match value.as_str() {
-            "ON" => "1",
-            "OFF" => "0",
-            other => other,
-        };
-        if value != good {
-            let text = format!("{name} is {value} on {}: {why}", conn.shard);
-            out.push(text);
-        }
+/// Notes the settings of a shard's server, and what its account lacks for these tables.
+async fn of_server(
+    (servers, shard): (&Servers, ShardId),
+    tables: &[Moved],
+    out: &mut Examined,
+) -> Result<(), Trouble> {
+    let mut conn = servers.plain(shard).await?;
+    out.obstacles.extend(settings::wrong(&mut conn).await?);
+    let user = servers.login(shard)?.user;
+    let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
+    let lacking = privileges::lacking(&mut conn, &user, &names).await?;
+    out.obstacles.extend(lacking);
+    if let Some(seconds) = settings::log_retention_s(&mut conn).await? {
+        out.log_retention_s.insert(servers.name(shard), seconds);
+    }
+    if let Some(disk) = conn.disk_space().await? {
+        out.free_bytes.insert(servers.name(shard), disk.free_bytes);
+    }
+    Ok(())
+}
+
+async fn of_tables(
+    servers: &Servers,
+    (catalog, route): (&Catalog, &Route),
+    reshard: &Reshard,
+    out: &mut Examined,
+) -> Result<(), Trouble> {
+    let beyond = beyond_reach(servers, &route.concerned(), None).await?;
+    out.obstacles.extend(beyond.map(|b| b.why));
+    let found = in_the_servers(servers, (catalog, route), reshard).await?;
+    out.obstacles.extend(found);
+    for table in &route.tables {
+        let estimate = estimate(servers, table, &mut out.obstacles).await?;
+        out.estimates.push(estimate);
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use crate::leave::leave;
 use crate::prepare::clean_up;
 use crate::progress::Reporter;
 use crate::table::Route;
+use crate::throttle::Throttle;
 use crate::work::Work;
 use catalog::reshard::Goal;
 use catalog::{Catalog, Command, JobId, Rejected, Reshard, ReshardPhase, ReshardStep};
@@ -43,6 +44,14 @@ impl Context {
         (reshard.driver == self.servers.driver).then_some((catalog, reshard))
     }
 
+    /// True if the newest orders are for a switch at this moment.
+    pub(crate) fn is_to_switch(&self) -> bool {
+        self.now().is_some_and(|(_, now)| {
+            let limits = &now.asked.limits;
+            aims_at_switch(&now) && !limits.paused && !Throttle::is_too_early(limits)
+        })
+    }
+
     pub(crate) fn command(&self, step: ReshardStep) -> Command {
         Command::Reshard {
             job: self.job(),
@@ -61,6 +70,10 @@ impl Context {
             let Some((catalog, now)) = self.now() else {
                 return Err(Trouble::new("another proxy has taken the job over"));
             };
+            // The step is bound to this epoch: no switch follows a pause that was acknowledged.
+            if now.asked.limits.paused {
+                return Err(Trouble::new("it was paused before the last step"));
+            }
             let switch = self.command(ReshardStep::Switch { at_ms: now_ms() });
             // Bound to this epoch, so that it can be known to come no more.
             match self.meta.propose(switch, Some(catalog.epoch)).await {
@@ -129,6 +142,14 @@ pub(crate) async fn run(cx: Context) -> Result<(), Trouble> {
         }
     }
     Ok(())
+}
+
+/// True if its goal is that the other copies serve.
+pub(crate) fn aims_at_switch(now: &Reshard) -> bool {
+    match now.phase.is_switched() {
+        true => now.asked.goal == Goal::SwitchedBack,
+        false => now.asked.goal == Goal::Switched,
+    }
 }
 
 /// What is ordered, or its time is over. What cannot even begin can end.

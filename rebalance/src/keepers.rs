@@ -63,6 +63,11 @@ pub(crate) async fn end_old(peers: &Peers, job: JobId, limit: Duration) -> u32 {
     ended
 }
 
+/// True if a transaction has used the tables for at least so long.
+pub(crate) async fn any(peers: &Peers, job: JobId, at_least: Duration) -> bool {
+    !keepers(peers, job, at_least).await.is_empty()
+}
+
 /// The trouble, and who may be to blame.
 pub(crate) async fn named(peers: &Peers, job: JobId, trouble: Trouble) -> Trouble {
     let all = keepers(peers, job, WORTH_NAMING).await;

@@ -4,11 +4,13 @@
 
 use crate::Trouble;
 use crate::conns::Servers;
-use crate::cutover::{no_wait, wait_for_epoch};
+use crate::cutover::wait_for_epoch;
 use crate::fence::{Fence, beyond_reach};
 use crate::job::{Context, is_to_end};
+use crate::locks::try_lock;
 use crate::names::quoted;
-use catalog::reshard::{Goal, named_locks};
+use crate::throttle::Throttle;
+use catalog::reshard::named_locks;
 use catalog::{Catalog, Reshard, ReshardPhase, ReshardStep, ShardId, TableName};
 use shard::ServerConn;
 use shard::account::end_other_sessions;
@@ -37,8 +39,9 @@ pub(crate) async fn leave(cx: &Context) -> Result<(), Trouble> {
         if now.phase != ReshardPhase::Copying || is_to_end(&now) {
             return Ok(());
         }
-        let is_wanted = now.asked.goal == Goal::Switched && !now.asked.limits.paused;
-        if is_wanted {
+        if let Some(resting) = Throttle::resting(&now.asked.limits) {
+            cx.report.say(&resting).await;
+        } else if cx.is_to_switch() {
             cx.report.say("waiting for those who use the shard").await;
             match attempt(cx, &catalog, &now).await? {
                 Ok(()) => return Ok(()),
@@ -250,7 +253,8 @@ impl Leaving {
         let tables = tables.iter().filter(|t| !is_view(t));
         let tables: Vec<_> = tables.map(|t| format!("{} WRITE", quoted(t))).collect();
         if !tables.is_empty() {
-            self.until_unused(&tables.join(", "), until).await?;
+            self.until_unused(servers, &tables.join(", "), until)
+                .await?;
         }
         self.end_sessions().await?;
         self.until_decided(servers, catalog, until).await
@@ -264,13 +268,18 @@ impl Leaving {
     }
 
     /// Waits for transactions that have used the tables on this shard: they may have changed them.
-    async fn until_unused(&mut self, tables: &str, until: Instant) -> Result<(), Trouble> {
+    async fn until_unused(
+        &mut self,
+        servers: &Servers,
+        tables: &str,
+        until: Instant,
+    ) -> Result<(), Trouble> {
         let now = Instant::now();
         let until = now + until.saturating_duration_since(now) / 2;
-        let sql = format!("LOCK TABLES {tables}{}", no_wait(&self.conn));
+        let sql = format!("LOCK TABLES {tables}");
         loop {
-            match self.conn.run(&sql).await.map_err(Trouble::from) {
-                Ok(_) => {
+            match try_lock((servers, self.shard), &mut self.conn, &sql).await {
+                Ok(()) => {
                     self.conn.run("UNLOCK TABLES").await?;
                     return Ok(());
                 }

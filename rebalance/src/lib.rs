@@ -10,6 +10,7 @@
 //! [`advice`] and [`moves`] are pure: what to move, and which shards that concerns. [`driver`] runs the jobs.
 
 pub mod advice;
+mod attempts;
 mod cascade;
 mod conns;
 mod copy;
@@ -25,14 +26,17 @@ mod job;
 mod keepers;
 mod key;
 mod leave;
+mod locks;
 pub mod moves;
 mod names;
 pub mod one_key;
 mod place;
 mod prepare;
+mod privileges;
 mod progress;
 pub mod rehearse;
 mod replicas;
+mod settings;
 mod store;
 mod table;
 mod throttle;

@@ -3,6 +3,7 @@
 use catalog::function::{HashPartition, ListPartition, RangePartition};
 use catalog::slot::SLOTS;
 use catalog::{Function, KeyType, KeyValue, ShardId, Sharding, Upper};
+use std::ops::{Range, RangeInclusive};
 
 /// The function with the rows of one key on another shard, and what else goes with them, in words that can
 /// follow. An error says why a partition cannot be parted there.
@@ -45,26 +46,45 @@ pub fn with_key_on(
     }
 }
 
-fn with_slot_on(parts: &[HashPartition], slot: u16, to: ShardId) -> Vec<HashPartition> {
-    let mut out: Vec<HashPartition> = Vec::new();
-    let mut put = |upper_slot, shard| match out.last_mut() {
-        Some(last) if last.shard == shard => last.upper_slot = upper_slot,
-        _ => out.push(HashPartition { upper_slot, shard }),
+/// The function with some hash slots on another shard. An error says why there are no such slots.
+pub fn with_slots_on(
+    function: &Function,
+    slots: RangeInclusive<u16>,
+    to: ShardId,
+) -> Result<Function, String> {
+    let Function::Hash(parts) = function else {
+        return Err("only tables that are sharded by HASH have slots: use --partition".to_string());
     };
+    let (first, last) = slots.into_inner();
+    if first > last || last >= SLOTS {
+        return Err(format!(
+            "there are no slots {first}-{last}: name the first and the last one, from 0 to {}",
+            SLOTS - 1
+        ));
+    }
+    Ok(Function::Hash(reassigned(parts, first..last + 1, to)))
+}
+
+fn with_slot_on(parts: &[HashPartition], slot: u16, to: ShardId) -> Vec<HashPartition> {
+    reassigned(parts, slot..slot + 1, to)
+}
+
+fn reassigned(parts: &[HashPartition], slots: Range<u16>, to: ShardId) -> Vec<HashPartition> {
+    let mut out: Vec<HashPartition> = Vec::new();
     let mut from = 0;
     for p in parts {
-        if (from..p.upper_slot).contains(&slot) {
-            if from < slot {
-                put(slot, p.shard);
+        // What is before the slots, among them and behind them; each may be nothing.
+        for (end, shard) in [(slots.start, p.shard), (slots.end, to), (SLOTS, p.shard)] {
+            let upper_slot = end.min(p.upper_slot);
+            if upper_slot <= from {
+                continue;
             }
-            put(slot + 1, to);
-            if slot + 1 < p.upper_slot {
-                put(p.upper_slot, p.shard);
+            match out.last_mut() {
+                Some(last) if last.shard == shard => last.upper_slot = upper_slot,
+                _ => out.push(HashPartition { upper_slot, shard }),
             }
-        } else {
-            put(p.upper_slot, p.shard);
+            from = upper_slot;
         }
-        from = p.upper_slot;
     }
     out
 }

@@ -3,9 +3,10 @@
 
 use crate::Trouble;
 use crate::conns::Servers;
-use crate::cutover::{lock, wait_briefly};
+use crate::cutover::lock;
 use crate::examine::in_the_servers;
 use crate::fence::beyond_reach;
+use crate::locks::wait_briefly;
 use crate::table::Route;
 use catalog::{Catalog, JobId, ShardId};
 use meta_client::MetaService;
@@ -93,7 +94,7 @@ async fn in_use_on(
 ) -> Result<Option<String>, Trouble> {
     let mut conn = servers.plain(shard).await?;
     wait_briefly(&mut conn).await?;
-    match lock(route, shard, &mut conn).await {
+    match lock((servers, route), shard, &mut conn).await {
         Ok(()) => {
             conn.run("UNLOCK TABLES").await?;
             Ok(None)

@@ -7,6 +7,7 @@ use crate::replicas::Replicas;
 use catalog::ShardId;
 use catalog::reshard::ReshardLimits;
 use shard::ServerConn;
+use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// How often the servers are asked.
@@ -40,17 +41,26 @@ impl Throttle {
         !limits.between.contains(now_ms)
     }
 
+    /// In words, if the limits allow neither copying nor switching now.
+    pub(crate) fn resting(limits: &ReshardLimits) -> Option<String> {
+        if limits.paused {
+            return Some("paused".to_string());
+        }
+        Self::is_too_early(limits).then(|| format!("waiting until {} UTC", limits.between.from()))
+    }
+
     /// Sets how fast the lanes may go.
     pub(crate) async fn apply(&mut self, limits: &ReshardLimits, shared: &Shared, lanes: usize) {
         if self.looked.is_none_or(|at| at.elapsed() >= EVERY) {
             self.busy = self.look(limits).await;
             self.looked = Some(Instant::now());
         }
-        let rests = limits.paused || Self::is_too_early(limits);
+        let rests = Self::resting(limits).is_some();
         shared.is_paused.set(rests || self.busy.is_some());
         let rate = limits.rows_per_second.div_ceil(lanes.max(1) as u64);
         shared.rows_per_second.set(rate);
         shared.work_percent.set(limits.work_percent_max);
+        shared.streams.max.set(limits.streams_max);
     }
 
     /// There is nothing to copy any more.
@@ -99,6 +109,34 @@ impl Throttle {
     }
 }
 
+/// The lanes of a job that copy a stretch at this moment.
+#[derive(Default)]
+pub(crate) struct Streams {
+    /// 0 is no limit.
+    max: Cell<u16>,
+    running: Cell<u16>,
+}
+
+/// Counts as one of them until it is dropped.
+pub(crate) struct Stream<'s>(&'s Streams);
+
+impl Streams {
+    /// `None` while there are as many as are allowed.
+    pub(crate) fn begin(&self) -> Option<Stream<'_>> {
+        let (max, running) = (self.max.get(), self.running.get());
+        (max == 0 || running < max).then(|| {
+            self.running.set(running + 1);
+            Stream(self)
+        })
+    }
+}
+
+impl Drop for Stream<'_> {
+    fn drop(&mut self) {
+        self.0.running.set(self.0.running.get() - 1);
+    }
+}
+
 async fn threads_running(conn: &mut ServerConn) -> Result<u64, Trouble> {
     let answer = conn
         .run("SHOW GLOBAL STATUS LIKE 'Threads_running'")
@@ -131,6 +169,18 @@ pub(crate) fn rest((rows, took): (u64, Duration), per_second: u64, percent: u8) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_of_streams_holds_from_when_it_is_set() {
+        let streams = Streams::default();
+        let (first, second) = (streams.begin(), streams.begin());
+        assert!(first.is_some() && second.is_some());
+        streams.max.set(1);
+        drop(first);
+        assert!(streams.begin().is_none());
+        drop(second);
+        assert!(streams.begin().is_some());
+    }
 
     #[test]
     fn lanes_rest_for_the_stricter_limit() {

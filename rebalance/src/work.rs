@@ -1,13 +1,14 @@
 //! Rows on their way in one direction: copied, followed, compared, and switched when that is wanted.
 
 use crate::Trouble;
+use crate::attempts::Attempts;
 use crate::conns::Role;
 use crate::copy::{Lane, Shared};
 use crate::cutover::{Cutover, Lanes, undo};
 use crate::examine::in_the_servers;
 use crate::fence::{BeyondReach, beyond_reach};
 use crate::follow::{Changes, follow};
-use crate::job::{Context, is_to_end};
+use crate::job::{Context, aims_at_switch, is_to_end};
 use crate::keepers;
 use crate::names::Copy;
 use crate::place::Places;
@@ -18,7 +19,7 @@ use crate::table::Route;
 use crate::throttle::Throttle;
 use crate::verify::{Compared, Comparison, Doubt, Pass};
 use catalog::record::PlacementRecord;
-use catalog::reshard::{Goal, ReshardLimits};
+use catalog::reshard::ReshardLimits;
 use catalog::{Change, Reshard, ReshardStep, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::MetaError;
@@ -32,9 +33,6 @@ use tokio::time::Instant;
 
 /// How often the job looks at its orders.
 const LOOK: Duration = Duration::from_millis(100);
-/// Pause before the second attempt to switch, so that those who waited get on; each is twice the one before.
-const ATTEMPT_PAUSE: Duration = Duration::from_secs(2);
-const ATTEMPT_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How often it is looked whether every proxy can be fenced; none is fenced sooner after its last sign of
 /// life.
 const REACH_EVERY: Duration = Duration::from_secs(2);
@@ -104,7 +102,9 @@ impl<'c> Work<'c> {
             tables: tables.clone(),
             places: Places::default(),
             is_away: Cell::new(false),
-            is_paused: Cell::new(false),
+            // Until the limits are applied.
+            is_paused: Cell::new(true),
+            streams: Default::default(),
             rows_per_second: Cell::new(0),
             work_percent: Cell::new(100),
             one_at_a_time: tokio::sync::Mutex::default(),
@@ -156,7 +156,7 @@ impl<'c> Work<'c> {
 
     /// Copies and follows until the catalog has the job in another phase, or it is to end.
     pub(crate) async fn until_next_phase(&mut self) -> Result<(), Trouble> {
-        let (mut next_attempt, mut pause) = (Instant::now(), ATTEMPT_PAUSE);
+        let mut attempts = Attempts::new();
         loop {
             self.check()?;
             let Some((_, now)) = self.cx.now() else {
@@ -176,27 +176,18 @@ impl<'c> Work<'c> {
             }
             report.lanes(&self.shared, &self.lanes, &self.changes).await;
             self.look_for_proxies().await;
-            let wanted = match self.route.serving {
-                Copy::Old => Goal::Switched,
-                Copy::New => Goal::SwitchedBack,
-            };
             let is_copied = self.lanes.values().all(|l| l.is_copied());
             if is_copied && self.pass.is_some() && !self.shared.is_paused.get() {
                 report.stage("comparing");
                 self.compare().await?;
-            } else if self.pass.is_none()
-                && now.asked.goal == wanted
-                && !Throttle::is_too_early(limits)
-                && Instant::now() >= next_attempt
-            {
+            } else if self.pass.is_none() && self.cx.is_to_switch() && attempts.is_due() {
                 self.end_old_transactions(&now).await;
-                if self.attempt(&now).await? {
+                if self.attempt(&now, &mut attempts).await? {
                     return Ok(());
                 }
-                next_attempt = Instant::now() + pause;
-                pause = (pause * 2).min(ATTEMPT_PAUSE_MAX);
+                attempts.put_off();
             } else {
-                report.stage(&self.stage(limits, now.asked.goal == wanted));
+                report.stage(&self.stage(limits, aims_at_switch(&now)));
                 tokio::time::sleep(LOOK).await;
             }
         }
@@ -204,12 +195,11 @@ impl<'c> Work<'c> {
 
     /// What it does, for people.
     fn stage(&self, limits: &ReshardLimits, may_switch: bool) -> String {
-        let is_too_early = Throttle::is_too_early(limits);
+        let has_work = self.pass.is_some() || may_switch;
+        if let Some(resting) = Throttle::resting(limits).filter(|_| has_work) {
+            return resting;
+        }
         match (&self.pass, &self.throttle.busy, self.route.serving) {
-            (Some(_), ..) if limits.paused => "paused".to_string(),
-            (pass, ..) if is_too_early && (pass.is_some() || may_switch) => {
-                format!("waiting until {} UTC", limits.between.from())
-            }
             (Some(_), Some(busy), _) => format!("waiting: {busy}"),
             (Some(_), None, _) => "copying".to_string(),
             (None, _, Copy::Old) => READY.to_string(),
@@ -268,19 +258,31 @@ impl<'c> Work<'c> {
         }
     }
 
-    /// Tries to switch; false if it was given up, and everything is as it was.
-    async fn attempt(&mut self, now: &Reshard) -> Result<bool, Trouble> {
-        let (cx, shared) = (self.cx, self.shared.clone());
+    /// What is known to stand in the way of a switch, without making any statement wait.
+    async fn obstacle(&self, attempts: &Attempts) -> Result<Option<Trouble>, Trouble> {
+        let cx = self.cx;
         if let Reach::Unknown(why) | Reach::NotAll(_, BeyondReach { why, .. }) = &self.reach {
-            cx.report.gave_up(&Trouble::new(why.clone()));
-            return Ok(false);
+            return Ok(Some(Trouble::new(why.clone())));
         }
-        if let Some((catalog, now)) = cx.now() {
-            let found = in_the_servers(&cx.servers, (&catalog, &self.route), &now).await?;
-            if let Some(why) = found.first() {
-                cx.report.gave_up(&Trouble::new(why));
-                return Ok(false);
-            }
+        if let Some(age) = attempts.blocker_age()
+            && keepers::any(&cx.peers, cx.job(), age).await
+        {
+            let trouble = Trouble::new("a transaction still uses the tables");
+            return Ok(Some(keepers::named(&cx.peers, cx.job(), trouble).await));
+        }
+        let Some((catalog, now)) = cx.now() else {
+            return Ok(None);
+        };
+        let found = in_the_servers(&cx.servers, (&catalog, &self.route), &now).await?;
+        Ok(found.first().map(Trouble::new))
+    }
+
+    /// Tries to switch; false if it was given up, and everything is as it was.
+    async fn attempt(&mut self, now: &Reshard, attempts: &mut Attempts) -> Result<bool, Trouble> {
+        let (cx, shared) = (self.cx, self.shared.clone());
+        if let Some(obstacle) = self.obstacle(attempts).await? {
+            cx.report.gave_up(&obstacle);
+            return Ok(false);
         }
         cx.report.stage("switching");
         let mut comparison = Comparison::new(shared.clone());
@@ -297,10 +299,15 @@ impl<'c> Work<'c> {
             cx.report.gave_up(&trouble);
             return Ok(false);
         }
+        // Coming close takes up to seconds.
+        if !cx.is_to_switch() {
+            return Ok(false);
+        }
         let held = cx.step(ReshardStep::Hold).await?;
         let began = Instant::now();
         let until = began + pause;
-        let work = cutover.while_held(held.epoch, until, &mut comparison, &self.doubts);
+        let limits = (until, attempts.transactions_wait(pause));
+        let work = cutover.while_held(held.epoch, limits, &mut comparison, &self.doubts);
         let mut done = match tokio::time::timeout_at(until, work).await {
             Ok(done) => done,
             Err(_) => Err(Trouble::new("it took longer than statements may wait")),
@@ -330,6 +337,7 @@ impl<'c> Work<'c> {
                 self.resume().await?;
                 if trouble.is_for_lock() {
                     cx.report.is_kept_waiting();
+                    attempts.was_blocked();
                 }
                 let trouble = keepers::named(&cx.peers, cx.job(), trouble).await;
                 cx.report.gave_up(&trouble);

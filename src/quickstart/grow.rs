@@ -1,14 +1,15 @@
 //! More private servers for a quickstart that runs: each becomes a shard, as one of a DBA's would.
 
 use super::{ADMIN_PORT_FILE, servers};
-use crate::cli::QuickstartArgs;
+use crate::cli::{QUICKSTART_ADMIN_PORT, QUICKSTART_DIR, QuickstartArgs};
 use crate::role;
 use admin_types::order::{Order, OrderReply, OrderRequest};
 use admin_types::reshard::ReshardView;
 use admin_types::shard::ShardView;
 use meta_client::http::Http;
 use meta_client::token;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// How long a request may take: a shard is inspected and gets every table.
@@ -60,13 +61,60 @@ pub(super) fn add_shards(
             }
             wait_for(&http, &admin, &server.name).await?;
         }
-        say("Spread the rows over all of them, while everybody goes on:");
-        say("  shardctl reshard start --spread --auto --wait");
         Ok(())
     });
     // What comes behind one that could not be added is no shard.
     new.try_for_each(|server| servers::discard(dir, &server.name))?;
-    added
+    added?;
+    if args.spread {
+        say("spreading the rows over all shards");
+        return spread(dir, &admin);
+    }
+    say("Spread the rows over all of them, while applications go on:");
+    say("  shardctl reshard start --spread --auto --wait");
+    Ok(())
+}
+
+/// Runs the command that a DBA would, which shows the bars.
+fn spread(dir: &Path, admin: &str) -> Result<(), String> {
+    let own = std::env::current_exe().map(|own| own.with_file_name("shardctl"));
+    let shardctl = own.ok().filter(|beside| beside.exists());
+    let done = Command::new(shardctl.unwrap_or_else(|| "shardctl".into()))
+        .args(["reshard", "start", "--spread", "--auto", "--wait", "--yes"])
+        .args(["--endpoint", admin, "--token-file"])
+        .arg(dir.join("token"))
+        .env_remove("SHARDWRIGHT_TLS_CA")
+        .status();
+    let why = match done {
+        Ok(status) if status.success() => return Ok(()),
+        Ok(_) => "shardctl has failed".to_string(),
+        Err(e) => format!("shardctl does not start: {e}"),
+    };
+    Err(format!(
+        "the shards are added, but the rows are not spread ({why}); go on with: shardctl reshard start \
+         --spread --auto --wait --endpoint {admin}"
+    ))
+}
+
+/// The commands that add two shards to so many servers, and take them out again, ready to be pasted.
+pub(super) fn commands(args: &QuickstartArgs, servers: usize) -> String {
+    let own = std::env::args_os().next().map(PathBuf::from);
+    let own = own.unwrap_or_else(|| "shardwright".into());
+    let mut grow = format!("{} quickstart --add-shards 2 --spread", own.display());
+    if args.dir != Path::new(QUICKSTART_DIR) {
+        grow += &format!(" --dir {}", args.dir.display());
+    }
+    let (shardctl, a, b) = (own.with_file_name("shardctl"), servers + 1, servers + 2);
+    let mut shrink = format!(
+        "{} shard remove s{a} s{b} --drain --yes",
+        shardctl.display()
+    );
+    if args.admin_port != QUICKSTART_ADMIN_PORT {
+        shrink += &format!(" --endpoint 127.0.0.1:{}", args.admin_port);
+    }
+    format!(
+        "  Grow by two shards while applications go on, and shrink back:\n    {grow}\n    {shrink}\n"
+    )
 }
 
 /// Where the running quickstart has its admin port.

@@ -6,9 +6,9 @@
 #![allow(clippy::await_holding_lock)] // each test has a thread of its own to wait on
 
 mod appends;
-mod bed;
+pub mod bed;
 mod history;
-mod line;
+pub mod line;
 mod losses;
 mod tpcc;
 mod transfers;

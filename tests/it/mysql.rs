@@ -237,6 +237,39 @@ async fn deadlocks_over_mysql_shards_are_found() {
     assert_eq!(rows, [(1, 0), (2, 5), (10, 0)]);
 }
 
+/// `ctl` runs a verb of `shardctl reshard`.
+async fn a_switch_is_checked_and_does_not_queue(
+    c: &mut mysql_async::Conn,
+    first: &MySql,
+    ctl: impl Fn(&[&str]) -> (i32, String),
+) {
+    let mut first = connect(first.port).await;
+    let compress = |to| format!("SET GLOBAL binlog_transaction_compression = {to}");
+    first.query_drop(compress("ON")).await.unwrap();
+    let (code, text) = ctl(&["plan", "--drain", "s1"]);
+    let is_named = text.contains("binlog_transaction_compression is ON on s1");
+    assert!(code == 1 && is_named, "{text}");
+    first.query_drop(compress("OFF")).await.unwrap();
+
+    let (code, text) = ctl(&["start", "--drain", "s1", "--wait"]);
+    assert_eq!(code, 0, "{text}");
+    let status: serde_json::Value =
+        serde_json::from_str(&ctl(&["status", "--output", "json"]).1).unwrap();
+    let job = status[0]["job"].to_string();
+    c.query_drop("BEGIN").await.unwrap();
+    c.query_drop("SELECT COUNT(*) FROM m.t").await.unwrap();
+    let (code, text) = ctl(&["cutover", &job, "--dry-run"]);
+    assert!(code == 1 && text.contains("uses the tables"), "{text}");
+    // It did not wait for lock_wait_timeout, with all other readers behind it.
+    let kills = first
+        .query_first("SHOW GLOBAL STATUS LIKE 'Com_kill'")
+        .await;
+    let (_, kills): (String, u32) = kills.unwrap().unwrap();
+    assert!(kills > 0);
+    c.query_drop("COMMIT").await.unwrap();
+    assert_eq!(ctl(&["cancel", &job]).0, 0);
+}
+
 #[tokio::test]
 async fn rows_move_between_mysql_servers() {
     let dir = crate::folder::Folder::new("mysql-reshard");
@@ -258,6 +291,11 @@ async fn rows_move_between_mysql_servers() {
     ] {
         c.query_drop(sql).await.unwrap();
     }
+    let ctl = |args: &[&str]| {
+        let all = [&["reshard"], args, &["--token-file", &token]].concat();
+        crate::shardctl::at(proxy.admin, &all)
+    };
+    a_switch_is_checked_and_does_not_queue(&mut c, &servers[0], ctl).await;
     let writer = async {
         let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
         for n in 3_001..=4_000 {

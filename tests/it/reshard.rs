@@ -7,6 +7,7 @@ mod counters;
 mod family;
 mod faults;
 mod forgotten;
+mod growth;
 mod hours;
 mod keys;
 mod late;
@@ -16,6 +17,9 @@ mod load;
 mod mover;
 mod newcomer;
 mod one_key;
+mod orders;
+mod prerequisites;
+mod trapped;
 
 use crate::cluster::{Cluster, connect, error_of, try_connect};
 use crate::configured::servers_of;

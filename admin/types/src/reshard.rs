@@ -17,10 +17,10 @@ pub enum ReshardWhat {
         #[serde(default)]
         by_load: bool,
     },
-    /// Every row leaves a shard.
+    /// Every row leaves some shards.
     Drain {
-        /// Its name.
-        shard: String,
+        /// Their names.
+        shards: Vec<String>,
     },
     /// A shard that has no rows of its own any more leaves the cluster.
     Remove {
@@ -33,6 +33,17 @@ pub enum ReshardWhat {
         table: String,
         /// The partition.
         partition: String,
+        /// Name of the shard.
+        shard: String,
+    },
+    /// Hash slots of a table group go to another shard.
+    Slots {
+        /// A table of the group, `database.table`.
+        table: String,
+        /// The first slot, counted from 0.
+        first: u16,
+        /// The last one that moves.
+        last: u16,
         /// Name of the shard.
         shard: String,
     },
@@ -66,7 +77,7 @@ pub struct TableRule {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitChange {
-    /// Copying stops, or goes on.
+    /// Copying and switching stop, or go on.
     pub paused: Option<bool>,
     /// See [`ReshardLimits::rows_per_second`].
     pub rows_per_second: Option<u64>,
@@ -78,6 +89,9 @@ pub struct LimitChange {
     pub commit_ms_max: Option<u32>,
     /// See [`ReshardLimits::work_percent_max`].
     pub work_percent_max: Option<u8>,
+    /// See [`ReshardLimits::streams_max`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub streams_max: Option<u16>,
     /// See [`ReshardLimits::pause_ms_max`].
     pub pause_ms_max: Option<u32>,
     /// See [`ReshardLimits::way_back_s`].
@@ -101,6 +115,7 @@ impl LimitChange {
             replica_lag_s_max: self.replica_lag_s_max.unwrap_or(limits.replica_lag_s_max),
             commit_ms_max: self.commit_ms_max.unwrap_or(limits.commit_ms_max),
             work_percent_max: self.work_percent_max.unwrap_or(limits.work_percent_max),
+            streams_max: self.streams_max.unwrap_or(limits.streams_max),
             pause_ms_max: self.pause_ms_max.unwrap_or(limits.pause_ms_max),
             way_back_s: self.way_back_s.unwrap_or(limits.way_back_s),
             transaction_s_max: self.transaction_s_max.unwrap_or(limits.transaction_s_max),

@@ -73,7 +73,7 @@ pub(super) fn of_group(
     tables: &[Arc<Table>],
     loads: &PartitionLoads,
 ) -> ReshardAdvice {
-    let (all, weights) = (enabled(catalog, None), weights(tables, loads));
+    let (all, weights) = (enabled(catalog, &[]), weights(tables, loads));
     let function = tables
         .iter()
         .find_map(|t| t.sharding())

@@ -39,12 +39,35 @@ pub(super) fn room(found: &[Examined]) -> (Vec<String>, Vec<String>) {
     (notes, obstacles)
 }
 
-/// How long copying and comparing take; `None` if nothing is copied.
+/// A note on how long copying and comparing take, and obstacles for logs that are not kept for so long.
 pub(super) fn time<'r>(
     found: &[Examined],
     limits: &ReshardLimits,
     past: impl IntoIterator<Item = &'r ReshardRecord>,
-) -> Option<String> {
+) -> (Option<String>, Vec<String>) {
+    let Some((seconds, by)) = seconds(found, limits, past) else {
+        return (None, Vec::new());
+    };
+    let time = duration_text(seconds);
+    let kept = found.iter().flat_map(|f| &f.log_retention_s);
+    let too_short = kept.filter(|(_, s)| **s < seconds).map(|(shard, s)| {
+        format!(
+            "{shard} keeps its binary log for {}, and copying takes about {time}, so that an interruption \
+             could make it start over: raise binlog_expire_logs_seconds",
+            duration_text(*s)
+        )
+    });
+    let obstacles = too_short.collect();
+    let note = format!("copying and comparing take about {time} at {by}");
+    (Some(note), obstacles)
+}
+
+/// With what the figure rests on; `None` if nothing is copied.
+fn seconds<'r>(
+    found: &[Examined],
+    limits: &ReshardLimits,
+    past: impl IntoIterator<Item = &'r ReshardRecord>,
+) -> Option<(u64, &'static str)> {
     let copied = found
         .iter()
         .flat_map(|f| &f.estimates)
@@ -69,14 +92,16 @@ pub(super) fn time<'r>(
         None => (usual, "the speed of a small machine"),
     };
     let seconds = seconds * 100 / u64::from(limits.work_percent_max.max(1));
-    let (seconds, by) = match rows.checked_div(limits.rows_per_second) {
+    Some(match rows.checked_div(limits.rows_per_second) {
         Some(limited) if limited > seconds => (limited, "the limit of rows per second"),
         _ => (seconds, by),
-    };
-    let time = match seconds {
+    })
+}
+
+fn duration_text(seconds: u64) -> String {
+    match seconds {
         0..120 => format!("{} s", seconds.max(1)),
         120..7_200 => format!("{} minutes", seconds / 60),
         _ => format!("{} hours", seconds / 3_600),
-    };
-    Some(format!("copying and comparing take about {time} at {by}"))
+    }
 }

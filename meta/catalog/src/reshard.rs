@@ -111,7 +111,7 @@ pub enum Goal {
 /// How fast, and how patiently.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReshardLimits {
-    /// No rows are copied; changes are still followed.
+    /// No rows are copied, and no tables switched; changes are still followed.
     pub paused: bool,
     /// Rows copied in a second at most; 0 is no limit.
     pub rows_per_second: u64,
@@ -126,6 +126,9 @@ pub struct ReshardLimits {
     /// Part of the time, in percent, in which rows are copied: between two stretches is a rest. 1 to 100.
     #[serde(default = "work_percent_max")]
     pub work_percent_max: u8,
+    /// Shards that rows are copied from at the same time; 0 is no limit.
+    #[serde(default)]
+    pub streams_max: u16,
     /// Longest time that statements on the tables wait for one attempt to switch.
     pub pause_ms_max: u32,
     /// The old copies follow for so long after the switch; then they are dropped.
@@ -162,6 +165,7 @@ impl Default for ReshardLimits {
             replica_lag_s_max: replica_lag_s_max(),
             commit_ms_max: commit_ms_max(),
             work_percent_max: work_percent_max(),
+            streams_max: 0,
             pause_ms_max: 1_000,
             way_back_s: 24 * 3600,
             transaction_s_max: 0,
@@ -256,7 +260,8 @@ impl ReshardStep {
     /// The step for the audit; `None` for those without a consequence.
     pub(crate) fn audit_text(&self, job: JobId) -> Option<String> {
         let what = match self {
-            ReshardStep::Hold | ReshardStep::Release | ReshardStep::Forget => return None,
+            ReshardStep::Hold | ReshardStep::Forget => return None,
+            ReshardStep::Release => "has given up an attempt to switch".to_string(),
             ReshardStep::Drive { by, .. } => format!("is driven by incarnation {by}"),
             ReshardStep::Switch { .. } => "has switched the tables".to_string(),
             ReshardStep::End => "drops what does not serve".to_string(),
@@ -267,7 +272,7 @@ impl ReshardStep {
                 Goal::Ended => "is to end".to_string(),
             },
             ReshardStep::Limit(l) if l.paused => "is paused".to_string(),
-            ReshardStep::Limit(_) => "has other limits".to_string(),
+            ReshardStep::Limit(_) => "runs with other limits".to_string(),
         };
         Some(format!("redistribution {} {what}", job.0))
     }

@@ -3,16 +3,21 @@
 mod advice;
 mod bars;
 mod history;
+mod start;
+
+pub(crate) use start::start_and_end;
 
 use crate::Shown;
 use crate::cli::{Format, How};
 use crate::client::Client;
 use crate::output::{json, maybe, table};
-use admin_types::order::{Order, OrderReply, OrderRequest};
+use admin_types::order::Order;
 use admin_types::reshard::{LimitChange, ReshardView, ReshardWhat, TableRule};
 use catalog::DayWindow;
+use catalog::past::ReshardRecord;
 use catalog::reshard::Goal;
 use clap::{Args, Subcommand};
+use start::{carried_out, start};
 
 /// What is to move.
 #[derive(Debug, Clone, Args)]
@@ -22,9 +27,9 @@ pub(crate) struct What {
     /// only.
     #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "")]
     spread: Option<String>,
-    /// Take every row off a shard.
-    #[arg(long, value_name = "SHARD")]
-    drain: Option<String>,
+    /// Take every row off one shard, or several.
+    #[arg(long, value_name = "SHARD", num_args = 1..)]
+    drain: Option<Vec<String>>,
     /// Give a table, with its table group, another sharding rule: `shop.orders 'HASH (id) ON (s1, s2)'`.
     /// Several times for tables that foreign keys connect.
     #[arg(long, value_names = ["TABLE", "RULE"], num_args = 2)]
@@ -32,6 +37,9 @@ pub(crate) struct What {
     /// Move one partition of a table group: `shop.orders p3 s2`.
     #[arg(long, value_names = ["TABLE", "PARTITION", "SHARD"], num_args = 3)]
     partition: Option<Vec<String>>,
+    /// Move hash slots of a table group, of those from 0 to 16383: `shop.orders 0-99 s3`.
+    #[arg(long, value_names = ["TABLE", "SLOTS", "SHARD"], num_args = 3)]
+    slots: Option<Vec<String>>,
     /// Move the rows of one sharding key of a table group, a customer that is too large for instance:
     /// `shop.orders 4711 s4`. Values of a key of several columns stand side by side with commas between.
     #[arg(
@@ -59,9 +67,19 @@ impl What {
             let table = Some(table.clone()).filter(|t| !t.is_empty());
             return Ok(ReshardWhat::Spread { table, by_load });
         }
-        if let Some(shard) = &self.drain {
-            let shard = shard.clone();
-            return Ok(ReshardWhat::Drain { shard });
+        if let Some(shards) = self.drain.clone() {
+            return Ok(ReshardWhat::Drain { shards });
+        }
+        if let Some([table, slots, shard]) = self.slots.as_deref() {
+            let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
+            let wrong =
+                |_| format!("{slots} are no slots: name one, or the first and the last as 0-99");
+            return Ok(ReshardWhat::Slots {
+                table: table.clone(),
+                first: first.parse().map_err(wrong)?,
+                last: last.parse().map_err(wrong)?,
+                shard: shard.clone(),
+            });
         }
         if let Some([table, key, shard]) = self.key.as_deref() {
             return Ok(ReshardWhat::Key {
@@ -80,7 +98,8 @@ impl What {
                 shard: shard.clone(),
             }),
             _ => Err(
-                "say what is to move: --spread, --drain, --rule, --partition or --key".to_string(),
+                "say what is to move: --spread, --drain, --rule, --partition, --slots or --key"
+                    .into(),
             ),
         }
     }
@@ -111,6 +130,9 @@ pub(crate) struct Limits {
     /// Copy rows in this part of the time, and rest between: 1 to 100.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=100))]
     work_percent_max: Option<u8>,
+    /// Copy rows from no more shards than these at the same time; 0 is no limit.
+    #[arg(long)]
+    streams_max: Option<u16>,
     /// Longest time that statements on the tables wait for one attempt to switch.
     #[arg(long)]
     pause_ms_max: Option<u32>,
@@ -135,6 +157,7 @@ impl Limits {
             replica_lag_s_max: self.replica_lag_s_max,
             commit_ms_max: self.commit_ms_max,
             work_percent_max: self.work_percent_max,
+            streams_max: self.streams_max,
             pause_ms_max: self.pause_ms_max,
             way_back_s: self.way_back_s,
             transaction_s_max: self.transaction_s_max,
@@ -155,7 +178,7 @@ pub(crate) enum Verb {
     /// Start to copy rows; applications go on as before.
     #[command(
         after_help = "Examples:\n  shardctl reshard start --spread --auto --wait\n  \
-        shardctl reshard start --drain s3\n  \
+        shardctl reshard start --drain s3 s4 --auto --wait --yes\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto\n  \
         shardctl reshard start --partition shop.orders p2019 s4\n  \
         shardctl reshard start --key shop.orders 4711 s4 --auto --wait"
@@ -166,7 +189,8 @@ pub(crate) enum Verb {
         /// Switch as soon as everything is copied, without waiting for `cutover`.
         #[arg(long)]
         auto: bool,
-        /// Return when it has switched, or, without --auto, when it could; shows how far it is.
+        /// Return when it has switched, or, without --auto, when it could; shows how far it is. Fails if it
+        /// is cancelled or taken back meanwhile.
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
@@ -215,14 +239,14 @@ pub(crate) enum Verb {
         #[command(flatten)]
         how: How,
     },
-    /// Copy no more rows for now.
+    /// Copy no more rows for now, and do not switch.
     Pause {
         /// The redistribution.
         job: u64,
         #[command(flatten)]
         how: How,
     },
-    /// Go on with copying.
+    /// Go on after a pause.
     Resume {
         /// The redistribution.
         job: u64,
@@ -317,6 +341,10 @@ async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::Failed> {
     client.get("/v1/reshards").await
 }
 
+async fn past(client: &Client) -> Result<Vec<ReshardRecord>, crate::Failed> {
+    client.get("/v1/reshards/history").await
+}
+
 async fn find(client: &Client, job: u64) -> Result<ReshardView, crate::Failed> {
     let found = list(client).await?.into_iter().find(|r| r.job == job);
     let missing =
@@ -324,106 +352,14 @@ async fn find(client: &Client, job: u64) -> Result<ReshardView, crate::Failed> {
     found.ok_or_else(|| missing().into())
 }
 
-/// Starts redistributions, and returns when they are over.
-pub(crate) async fn start_and_end(client: &Client, order: Order, how: &How) -> Shown {
-    if how.dry_run {
-        return client.order(order, how, None).await;
-    }
-    let started = started(client, order, how).await?;
-    bars::watch(client, &started, bars::Until::Over).await
-}
-
-async fn start(client: &Client, order: Order, wait: bool, how: &How) -> Shown {
-    if how.dry_run {
-        return client.order(order, how, None).await;
-    }
-    if !wait {
-        let give = async || client.order(order.clone(), how, None).await;
-        return ending_way_backs(client, how, give).await;
-    }
-    let started = started(client, order, how).await?;
-    bars::watch(client, &started, bars::Until::Goal).await
-}
-
-/// Gives the order, and the numbers of what it has started.
-async fn started(client: &Client, order: Order, how: &How) -> Result<Vec<u64>, crate::Failed> {
-    let before: Vec<u64> = list(client).await?.iter().map(|r| r.job).collect();
-    carried_out(client, order, how).await?;
-    let started = list(client).await?.into_iter().map(|r| r.job);
-    Ok(started.filter(|j| !before.contains(j)).collect())
-}
-
-/// Gives an order whose end is waited for; only that is the answer.
-async fn carried_out(client: &Client, order: Order, how: &How) -> Result<(), crate::Failed> {
-    let request = OrderRequest {
-        order,
-        dry_run: false,
-        expected_epoch: how.expected_epoch,
-    };
-    let give = async || client.post("/v1/orders", &request).await;
-    let reply: OrderReply = ending_way_backs(client, how, give).await?;
-    reply.notes.iter().for_each(|n| eprintln!("{n}"));
-    Ok(())
-}
-
-/// Gives an order; with `--yes`, the way back of an earlier redistribution ends where it stands in the way.
-async fn ending_way_backs<T>(
-    client: &Client,
-    how: &How,
-    give: impl AsyncFn() -> Result<T, crate::Failed>,
-) -> Result<T, crate::Failed> {
-    loop {
-        let error = match give().await {
-            Ok(done) => return Ok(done),
-            Err(error) => error,
-        };
-        // What ends changes the catalog, which somebody wants as it is.
-        let found = match how.expected_epoch {
-            None => way_back_in_the_way(client, &error.text).await?,
-            Some(_) => None,
-        };
-        let Some(job) = found else { return Err(error) };
-        if !how.yes {
-            let text = format!("{}; or repeat this with --yes, which does that", error.text);
-            return Err(text.into());
-        }
-        eprintln!("redistribution {job} ends, and with it its way back");
-        aim_and_wait(client, job, Goal::Ended).await?;
-    }
-}
-
-/// The redistribution that an order was refused for, if all that is left of it is the way back.
-async fn way_back_in_the_way(client: &Client, refusal: &str) -> Result<Option<u64>, crate::Failed> {
-    let Some((_, job)) = refusal.rsplit_once("shardctl reshard finish ") else {
-        return Ok(None);
-    };
-    let digits: String = job.chars().take_while(char::is_ascii_digit).collect();
-    let all = list(client).await?;
-    let found = all.iter().find(|r| r.job.to_string() == digits);
-    // One in trouble may have the last copies of rows: a person has to look.
-    let ends = |r: &&ReshardView| r.is_switched() && r.trouble.is_empty();
-    Ok(found.filter(ends).map(|r| r.job))
-}
-
-async fn aim_and_wait(client: &Client, job: u64, goal: Goal) -> Result<(), crate::Failed> {
-    let request = OrderRequest {
-        order: Order::AimReshard { job, goal },
-        dry_run: false,
-        expected_epoch: None,
-    };
-    let _: OrderReply = client.post("/v1/orders", &request).await?;
-    while list(client).await?.iter().any(|r| r.job == job) {
-        tokio::time::sleep(bars::LOOK).await;
-    }
-    Ok(())
-}
-
 async fn status(client: &Client, job: Option<u64>, watch: bool) -> Shown {
     let mut all = list(client).await?;
     all.retain(|r| job.is_none_or(|j| j == r.job));
     if watch {
-        let jobs: Vec<u64> = all.iter().map(|r| r.job).collect();
-        return bars::watch(client, &jobs, bars::Until::Goal).await;
+        let jobs = job.map_or_else(|| all.iter().map(|r| r.job).collect(), |job| vec![job]);
+        let is_undone = |r: &&ReshardView| matches!(r.goal, Goal::SwitchedBack | Goal::Ended);
+        let undone: Vec<u64> = all.iter().filter(is_undone).map(|r| r.job).collect();
+        return bars::watch_also_undone(client, (&jobs, &undone), bars::Until::Goal).await;
     }
     if client.format == Format::Json {
         return json(&all);

@@ -35,12 +35,13 @@ pub(crate) enum Verb {
         #[command(flatten)]
         how: How,
     },
-    /// Take a shard out of the cluster. Its server and what it had stay as they are.
-    #[command(after_help = "Example:\n  shardctl shard remove s3 --drain")]
+    /// Take shards out of the cluster. Their servers and what they had stay as they are.
+    #[command(after_help = "Example:\n  shardctl shard remove s3 s4 --drain")]
     Remove {
-        /// Its name.
-        name: String,
-        /// Move its rows to the other shards first.
+        /// Their names.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+        /// Move their rows to the other shards first.
         #[arg(long)]
         drain: bool,
         /// Longest time that statements wait for one attempt to switch.
@@ -100,11 +101,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             client.order(order, how, question.as_deref()).await
         }
         Verb::Remove {
-            name,
+            names,
             drain,
             pause_ms_max,
             how,
-        } => remove(client, name, (*drain, *pause_ms_max), how).await,
+        } => remove(client, names, (*drain, *pause_ms_max), how).await,
         Verb::Disable { name, how } => {
             let (name, disabled) = (name.clone(), true);
             client
@@ -120,51 +121,77 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
     }
 }
 
+/// Before the first one leaves: all of them can.
+fn check_removable(names: &[String], known: &[ShardView]) -> Result<(), String> {
+    for (n, name) in names.iter().enumerate() {
+        if !known.iter().any(|s| s.name == *name) {
+            return Err(format!(
+                "there is no shard {name}; `shardctl shard list` shows all"
+            ));
+        }
+        if names[..n].contains(name) {
+            return Err(format!("{name} is named twice: name each shard once"));
+        }
+    }
+    match known
+        .iter()
+        .any(|s| !s.disabled && !names.contains(&s.name))
+    {
+        true => Ok(()),
+        false => Err("no other shard takes new tables: add or enable one first".to_string()),
+    }
+}
+
 async fn remove(
     client: &Client,
-    name: &str,
+    names: &[String],
     (drain, pause_ms_max): (bool, Option<u32>),
     how: &How,
 ) -> Shown {
+    let known: Vec<ShardView> = client.get("/v1/shards").await?;
+    check_removable(names, &known)?;
     if !how.dry_run {
-        let question =
-            format!("Shard {name} leaves the cluster, and the ways back of redistributions end.");
+        let names = names.join(", ");
+        let question = format!(
+            "The cluster goes on without {names}, and the ways back of redistributions end."
+        );
         confirm(&question, how.yes)?;
     }
-    let how = &How {
+    let mut how = How {
         yes: !how.dry_run,
         ..how.clone()
     };
-    let shard = name.to_string();
-    let order = |what, limits| Order::Reshard {
-        what,
-        auto: true,
-        limits,
-    };
-    let known: Vec<ShardView> = client.get("/v1/shards").await?;
-    if drain && known.iter().any(|s| s.name == name && s.own_tables > 0) {
-        let what = ReshardWhat::Drain {
-            shard: shard.clone(),
-        };
-        // A way back would need the shard.
+    let mut carry_out = async |what, way_back_s| {
         let limits = LimitChange {
-            way_back_s: Some(0),
+            way_back_s,
             pause_ms_max,
             ..LimitChange::default()
         };
-        reshard::start_and_end(client, order(what, limits), how).await?;
-        if how.dry_run {
+        let auto = true;
+        let done =
+            reshard::start_and_end(client, Order::Reshard { what, auto, limits }, &how).await;
+        // The first step has changed the epoch.
+        how.expected_epoch = None;
+        done.map(|_| how.dry_run)
+    };
+    let has_rows = |name: &String| known.iter().any(|s| s.name == *name && s.own_tables > 0);
+    if drain && names.iter().any(has_rows) {
+        // All at once, so that no row moves twice. A way back would need the shards.
+        let shards = names.to_vec();
+        let is_dry_run = carry_out(ReshardWhat::Drain { shards }, Some(0)).await?;
+        if is_dry_run {
             return Ok(0);
         }
     }
-    let what = ReshardWhat::Remove { shard };
-    let limits = LimitChange {
-        pause_ms_max,
-        ..LimitChange::default()
-    };
-    reshard::start_and_end(client, order(what, limits), how).await?;
-    if client.format == Format::Table && !how.dry_run {
-        println!("{name} is no shard any more; its server can be stopped");
+    // One that is refused for its rows is so before another has left.
+    let mut names = names.to_vec();
+    names.sort_by_key(|name| drain || !has_rows(name));
+    for name in names {
+        let shard = name.clone();
+        let is_dry_run = carry_out(ReshardWhat::Remove { shard }, None).await?;
+        if client.format == Format::Table && !is_dry_run {
+            println!("{name} is no shard any more; its server can be stopped");
+        }
     }
     Ok(0)
 }

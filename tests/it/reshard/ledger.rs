@@ -1,22 +1,16 @@
-//! Writers that go on whatever dies, and know of each row whether it must be there.
+//! Writers that insert, update and delete whatever dies, and know of each row what it may be.
 
 use crate::cluster::try_connect;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// What writers know.
-#[derive(Default)]
-pub struct Known {
-    /// Rows that were acknowledged.
-    pub there: BTreeSet<u64>,
-    /// Rows that may be there or not: the answer was lost.
-    pub maybe: BTreeSet<u64>,
-}
+/// By id, the value that a row has, `None` if it is not there; two of them where an answer was lost.
+type Known = BTreeMap<u64, Vec<Option<String>>>;
 
 #[derive(Default)]
 struct Shared {
@@ -32,8 +26,36 @@ pub struct Ledger {
     writers: Vec<JoinHandle<()>>,
 }
 
+/// The row that a writer changes in a step, its value afterwards, and the statement.
+fn change(known: &Known, first: u64, step: u64) -> (u64, Option<String>, String) {
+    let (new, value) = (first + step, format!("step {step}"));
+    // One whose answer was lost may still change: it is left alone.
+    let mut own = known.range(first + step * (step % 97) / 97..new);
+    let old = own.find(|(_, values)| matches!(values[..], [Some(_)]));
+    match (old, step % 5) {
+        (Some((&id, _)), 0 | 2) => {
+            let sql = format!(
+                "UPDATE ledger.row SET v = '{value}' WHERE id = {id} AND k = {}",
+                id % 4
+            );
+            (id, Some(value), sql)
+        }
+        (Some((&id, _)), 4) => {
+            let sql = format!("DELETE FROM ledger.row WHERE id = {id} AND k = {}", id % 4);
+            (id, None, sql)
+        }
+        _ => {
+            let sql = format!(
+                "INSERT INTO ledger.row VALUES ({new}, {}, '{value}')",
+                new % 4
+            );
+            (new, Some(value), sql)
+        }
+    }
+}
+
 async fn write(shared: Arc<Shared>, first: u64) {
-    let mut id = first;
+    let mut step = 0;
     while !shared.stop.load(Ordering::Relaxed) {
         let port = shared.port.load(Ordering::Relaxed);
         let Ok(mut c) = try_connect(port, "root", "").await else {
@@ -43,20 +65,17 @@ async fn write(shared: Arc<Shared>, first: u64) {
         while !shared.stop.load(Ordering::Relaxed) {
             // Else the table grows faster than many rounds can move it.
             tokio::time::sleep(Duration::from_millis(10)).await;
-            id += 1;
-            let sql = format!(
-                "INSERT INTO ledger.row VALUES ({id}, {}, 'row {id}')",
-                id % 4
-            );
-            let done = c.query_drop(sql).await;
+            step += 1;
+            let (id, value, sql) = change(&shared.known.lock().unwrap(), first, step);
+            let done = c.query_drop(&sql).await;
+            // A row that is missing for a while must not go unnoticed because it is to be deleted.
+            assert!(done.is_err() || c.affected_rows() == 1, "no row: {sql}");
             let mut known = shared.known.lock().unwrap();
-            match done {
-                Ok(()) => drop(known.there.insert(id)),
-                Err(_) => {
-                    known.maybe.insert(id);
-                    break;
-                }
+            if done.is_err() {
+                known.entry(id).or_insert(vec![None]).push(value);
+                break;
             }
+            known.insert(id, vec![value]);
         }
     }
 }
@@ -94,20 +113,23 @@ impl Ledger {
         }
         let rows: Vec<(u64, String)> = c.query("SELECT id, v FROM ledger.row").await.unwrap();
         let known = std::mem::take(&mut *self.shared.known.lock().unwrap());
-        let ids: BTreeSet<u64> = rows.iter().map(|r| r.0).collect();
-        assert_eq!(ids.len(), rows.len(), "rows are there twice");
-        assert!(rows.iter().all(|(id, v)| *v == format!("row {id}")));
-        let lost: Vec<_> = known.there.difference(&ids).take(5).collect();
-        assert!(lost.is_empty(), "acknowledged, and lost: {lost:?}");
-        let strange = ids
-            .iter()
-            .find(|i| !known.there.contains(i) && !known.maybe.contains(i));
-        assert_eq!(strange, None, "nobody wrote it");
+        let there: BTreeMap<u64, String> = rows.iter().cloned().collect();
+        assert_eq!(there.len(), rows.len(), "rows are there twice");
+        for (id, values) in &known {
+            let value = there.get(id).cloned();
+            assert!(
+                values.contains(&value),
+                "row {id} is {value:?}, not {values:?}"
+            );
+        }
+        let ids: Vec<_> = there.keys().collect();
+        let strange = ids.iter().find(|id| !known.contains_key(id));
+        assert_eq!(strange, None, "no writer wrote it");
         // By its key a row is looked for where the catalog says that it is.
         for id in ids.iter().step_by(ids.len() / 200 + 1) {
             let sql = format!(
                 "SELECT COUNT(*) FROM ledger.row WHERE id = {id} AND k = {}",
-                id % 4
+                *id % 4
             );
             assert_eq!(c.query_first(sql).await.unwrap(), Some(1), "{id}");
         }

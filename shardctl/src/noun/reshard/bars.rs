@@ -1,11 +1,12 @@
 //! A bar for each redistribution and each table, until all are where they are to go by themselves.
 
-use super::list;
+use super::{list, past};
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::json;
 use crate::{Failed, Shown};
 use admin_types::reshard::ReshardView;
+use catalog::past::ReshardEnd;
 use catalog::reshard::Goal;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::BTreeMap;
@@ -109,8 +110,44 @@ pub(super) enum Until {
     Over,
 }
 
-/// Shows them. Ends with 0 once they are there, also if nobody sees the bars.
+/// Shows them. Ends with 0 once they are there, also without a terminal for the bars, and with an error if
+/// one has ended with its rows where they were.
 pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> Shown {
+    watch_also_undone(client, (jobs, &[]), until).await
+}
+
+/// An error unless each of these, which are over, has moved its rows.
+async fn check_moved(client: &Client, over: Vec<u64>) -> Result<(), Failed> {
+    if over.is_empty() {
+        return Ok(());
+    }
+    let past = past(client).await?;
+    let failure = |job: &u64| {
+        let record = past.iter().find(|r| r.job.0 == *job);
+        match record.and_then(|r| r.ended) {
+            Some((_, ReshardEnd::Moved)) => None,
+            Some((_, how)) => Some(format!(
+                "redistribution {job} was {}, and its rows are where they were: see `shardctl audit`",
+                how.name()
+            )),
+            None => Some(format!(
+                "there is no redistribution {job}; `shardctl reshard history` shows the last ones"
+            )),
+        }
+    };
+    let failures: Vec<_> = over.iter().filter_map(failure).collect();
+    match failures.is_empty() {
+        true => Ok(()),
+        false => Err(failures.join("; ").into()),
+    }
+}
+
+/// The same where some of them are meant to end as they may.
+pub(super) async fn watch_also_undone(
+    client: &Client,
+    (jobs, undone): (&[u64], &[u64]),
+    until: Until,
+) -> Shown {
     let mut bars = Bars::new()?;
     loop {
         let now = list(client).await?;
@@ -123,6 +160,8 @@ pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> Shown 
         }
         if left == 0 {
             bars.all.values().for_each(ProgressBar::abandon);
+            let is_over = |job: &u64| !last.contains_key(job) && !undone.contains(job);
+            check_moved(client, jobs.iter().copied().filter(is_over).collect()).await?;
             if client.format == Format::Json {
                 let ours = now.iter().filter(|r| jobs.contains(&r.job));
                 return json(&ours.collect::<Vec<_>>());

@@ -1,0 +1,50 @@
+//! One command grows a quickstart from two shards to four, and one shrinks it back, under load.
+
+use super::load::Load;
+use super::{counts, jobs, run};
+use crate::binaries::{SHARDWRIGHT, shardctl};
+use crate::cluster::{Cluster, connect};
+use crate::shardctl::{fine, json, refused};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_shards_become_four_and_two_again() {
+    let cluster = Cluster::start("reshard-growth", 2, &[]);
+    run(&mut connect(cluster.port).await, &["CREATE DATABASE bank"]).await;
+    let load = Load::start(&cluster, 2_000).await;
+    // The quickstart runs the one beside it.
+    shardctl();
+    let grown = std::process::Command::new(SHARDWRIGHT)
+        .args(["quickstart", "--add-shards", "2", "--spread"])
+        .args(["--shard-option", "innodb-log-file-size=16M", "--dir"])
+        .arg(cluster.dir.to_str().unwrap())
+        .output()
+        .unwrap();
+    assert!(grown.status.success(), "{grown:?}");
+    let four = counts(&cluster, 4, "bank.account").await;
+    assert!(four.iter().all(|n| *n > 400), "{four:?}");
+    assert_eq!(jobs(&cluster)[0]["phase"], "switched");
+
+    for (names, why) in [
+        (&["s3", "s9"][..], "no shard s9"),
+        (&["s3", "s3"], "twice"),
+        (&["s1", "s2", "s3", "s4"], "no other shard"),
+    ] {
+        let remove = [&["shard", "remove", "--drain", "--yes"], names].concat();
+        refused(&cluster, &remove, why);
+    }
+    refused(
+        &cluster,
+        &["reshard", "start", "--drain", "s3", "s4"],
+        "--yes",
+    );
+    fine(
+        &cluster,
+        &["shard", "remove", "s3", "s4", "--drain", "--yes"],
+    );
+    let shards = json(&cluster, &["shard", "list"]);
+    assert_eq!(shards.as_array().unwrap().len(), 2, "{shards}");
+    let two = counts(&cluster, 2, "bank.account").await;
+    assert!(two.iter().all(|n| *n > 800), "{two:?}");
+    load.end().await;
+    cluster.stop();
+}

@@ -1,0 +1,105 @@
+//! What servers and their management account lack is named before rows move, and when it goes missing.
+
+use super::{counts, finish, jobs, run, wait};
+use crate::cluster::{Cluster, connect, connect_as};
+use crate::configured::servers_of;
+use crate::shardctl::{at, fine};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+/// A table on the first of two shards; an account on the second that stays, and those called root there.
+async fn with_table(name: &str) -> (Cluster, Conn, Vec<String>) {
+    let cluster = Cluster::start(name, 2, &[]);
+    let statements = [
+        "CREATE DATABASE m",
+        "USE m",
+        "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id) ON (s1)",
+        "INSERT INTO t SELECT seq FROM seq_1_to_6000",
+    ];
+    run(&mut connect(cluster.port).await, &statements).await;
+    run(
+        &mut connect(cluster.shard_port).await,
+        &["ANALYZE TABLE m.t"],
+    )
+    .await;
+    let port = servers_of(&cluster, 2)[1].port;
+    let own = [
+        "CREATE USER dba@localhost, dba@'127.0.0.1'",
+        "GRANT ALL ON *.* TO dba@localhost, dba@'127.0.0.1' WITH GRANT OPTION",
+    ];
+    run(&mut connect(port).await, &own).await;
+    let mut s2 = connect_as(port, "dba", "").await;
+    let roots = "SELECT CONCAT('root@', QUOTE(Host)) FROM mysql.user WHERE User = 'root'";
+    let roots = s2.query(roots).await.unwrap();
+    (cluster, s2, roots)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn settings_privileges_and_retention_are_listed_at_once() {
+    let (cluster, mut s2, roots) = with_table("reshard-lacking").await;
+    let roots = roots.join(", ");
+    let revoke =
+        format!("REVOKE REPLICATION SLAVE, BINLOG MONITOR, SUPER, ALTER ON *.* FROM {roots}");
+    let settings = "SET GLOBAL binlog_row_image = MINIMAL, GLOBAL binlog_expire_logs_seconds = 600";
+    run(&mut s2, &[&revoke, settings]).await;
+    let start = [
+        "reshard",
+        "start",
+        "--drain",
+        "s1",
+        "--rows-per-second",
+        "1",
+    ];
+    let (code, text) = at(cluster.admin, &start);
+    for lack in [
+        "root on s2 lacks privileges: GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.*",
+        "GRANT ALTER ON `m`.*",
+        "GRANT ALTER ON `shardwright_move`.*",
+        "binlog_row_image is MINIMAL on s2",
+        "s2 keeps its binary log for 10 minutes",
+    ] {
+        assert!(code == 1 && text.contains(lack), "{lack}: {text}");
+    }
+    assert!(jobs(&cluster).is_empty());
+    // What it asks for is enough.
+    for what in [
+        "REPLICATION SLAVE, REPLICATION CLIENT ON *.*",
+        "ALTER ON m.*",
+        "ALTER ON shardwright_move.*",
+    ] {
+        run(&mut s2, &[&format!("GRANT {what} TO {roots}")]).await;
+    }
+    run(&mut s2, &["SET GLOBAL binlog_row_image = FULL"]).await;
+    super::start(&cluster, &["--drain", "s1"]);
+    finish(&cluster);
+    assert_eq!(counts(&cluster, 2, "m.t").await, [0, 6_000]);
+    cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_redistribution_whose_account_is_deleted_says_so_and_waits_for_it() {
+    let (cluster, mut s2, roots) = with_table("reshard-no-account").await;
+    fine(&cluster, &["reshard", "start", "--drain", "s1", "--wait"]);
+    let job = jobs(&cluster)[0]["job"].to_string();
+    let roots = roots.join(", ");
+    run(&mut s2, &[&format!("DROP USER {roots}"), "KILL USER root"]).await;
+    fine(&cluster, &["reshard", "cutover", &job]);
+    wait(&cluster, "the reason", |jobs| {
+        assert_eq!(jobs[0]["phase"], "copying");
+        let trouble = jobs[0]["trouble"].as_str().unwrap();
+        trouble.contains("s2") && trouble.contains("Access denied for user 'root'")
+    });
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["INSERT INTO m.t VALUES (0)"]).await;
+    let again = [
+        format!("CREATE USER {roots}"),
+        format!("GRANT ALL ON *.* TO {roots} WITH GRANT OPTION"),
+    ];
+    run(&mut s2, &[&again[0], &again[1]]).await;
+    wait(&cluster, "the switch", |jobs| {
+        jobs[0]["phase"] == "switched"
+    });
+    finish(&cluster);
+    assert_eq!(counts(&cluster, 2, "m.t").await, [0, 6_001]);
+    cluster.stop();
+}
