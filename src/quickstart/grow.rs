@@ -27,12 +27,14 @@ pub(super) fn add_shards(
 ) -> Result<(), String> {
     let runtime = role::proxy::runtime()?;
     let admin = admin_address(args, dir);
-    let http = Http::new(&token::read(&dir.join("token"))?, None)?;
-    let http = http.in_name_of("quickstart");
+    let token = token::read(&dir.join("token"))?;
+    let client = || Http::new(&token, None).map(|http| http.in_name_of("quickstart"));
     // Before servers are made for a proxy that does not answer.
-    runtime.block_on(until_joined(&http, &admin))?;
+    runtime.block_on(until_joined(&client()?, &admin))?;
     let known = u16::try_from(servers::count(dir)).unwrap_or(u16::MAX);
     let all = servers::start(dir, known.saturating_add(count), &args.shard_option, |_| {})?;
+    // The admin port may have closed the first one's connection while the servers started.
+    let http = client()?;
     let mut new = all.iter().skip(known.into());
     let added = runtime.block_on(async {
         for server in new.by_ref() {

@@ -5,10 +5,12 @@ use crate::cluster::{Cluster, connect, connect_as};
 use crate::configured::servers_of;
 use crate::shardctl::{at, fine};
 use mysql_async::Conn;
-use mysql_async::prelude::Queryable;
 
-/// A table on the first of two shards; an account on the second that stays, and those called root there.
-async fn with_table(name: &str) -> (Cluster, Conn, Vec<String>) {
+/// The management account of a quickstart, however the proxy reaches the server.
+const ROOTS: &str = "root@localhost, root@'127.0.0.1'";
+
+/// A table on the first of two shards, and a connection to the second with an account that stays.
+async fn with_table(name: &str) -> (Cluster, Conn) {
     let cluster = Cluster::start(name, 2, &[]);
     let statements = [
         "CREATE DATABASE m",
@@ -28,18 +30,15 @@ async fn with_table(name: &str) -> (Cluster, Conn, Vec<String>) {
         "GRANT ALL ON *.* TO dba@localhost, dba@'127.0.0.1' WITH GRANT OPTION",
     ];
     run(&mut connect(port).await, &own).await;
-    let mut s2 = connect_as(port, "dba", "").await;
-    let roots = "SELECT CONCAT('root@', QUOTE(Host)) FROM mysql.user WHERE User = 'root'";
-    let roots = s2.query(roots).await.unwrap();
-    (cluster, s2, roots)
+    let s2 = connect_as(port, "dba", "").await;
+    (cluster, s2)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settings_privileges_and_retention_are_listed_at_once() {
-    let (cluster, mut s2, roots) = with_table("reshard-lacking").await;
-    let roots = roots.join(", ");
+    let (cluster, mut s2) = with_table("reshard-lacking").await;
     let revoke =
-        format!("REVOKE REPLICATION SLAVE, BINLOG MONITOR, SUPER, ALTER ON *.* FROM {roots}");
+        format!("REVOKE REPLICATION SLAVE, BINLOG MONITOR, SUPER, ALTER ON *.* FROM {ROOTS}");
     let settings = "SET GLOBAL binlog_row_image = MINIMAL, GLOBAL binlog_expire_logs_seconds = 600";
     run(&mut s2, &[&revoke, settings]).await;
     let start = [
@@ -67,7 +66,7 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
         "ALTER ON m.*",
         "ALTER ON shardwright_move.*",
     ] {
-        run(&mut s2, &[&format!("GRANT {what} TO {roots}")]).await;
+        run(&mut s2, &[&format!("GRANT {what} TO {ROOTS}")]).await;
     }
     run(&mut s2, &["SET GLOBAL binlog_row_image = FULL"]).await;
     super::start(&cluster, &["--drain", "s1"]);
@@ -78,11 +77,10 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_redistribution_whose_account_is_deleted_says_so_and_waits_for_it() {
-    let (cluster, mut s2, roots) = with_table("reshard-no-account").await;
+    let (cluster, mut s2) = with_table("reshard-no-account").await;
     fine(&cluster, &["reshard", "start", "--drain", "s1", "--wait"]);
     let job = jobs(&cluster)[0]["job"].to_string();
-    let roots = roots.join(", ");
-    run(&mut s2, &[&format!("DROP USER {roots}"), "KILL USER root"]).await;
+    run(&mut s2, &[&format!("DROP USER {ROOTS}"), "KILL USER root"]).await;
     fine(&cluster, &["reshard", "cutover", &job]);
     wait(&cluster, "the reason", |jobs| {
         assert_eq!(jobs[0]["phase"], "copying");
@@ -92,8 +90,8 @@ async fn a_redistribution_whose_account_is_deleted_says_so_and_waits_for_it() {
     let mut c = connect(cluster.port).await;
     run(&mut c, &["INSERT INTO m.t VALUES (0)"]).await;
     let again = [
-        format!("CREATE USER {roots}"),
-        format!("GRANT ALL ON *.* TO {roots} WITH GRANT OPTION"),
+        format!("CREATE USER {ROOTS}"),
+        format!("GRANT ALL ON *.* TO {ROOTS} WITH GRANT OPTION"),
     ];
     run(&mut s2, &[&again[0], &again[1]]).await;
     wait(&cluster, "the switch", |jobs| {

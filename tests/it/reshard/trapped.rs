@@ -4,9 +4,11 @@ use super::ledger::Ledger;
 use super::{PATIENCE, counts, finish, jobs, wait};
 use crate::atomic::bed::Bed;
 use crate::atomic::line::{Act, Trap, Traps};
-use crate::cluster::{Cluster, connect};
+use crate::cluster::{Cluster, connect, try_connect};
 use crate::shardctl::{at, fine, json};
-use std::time::Duration;
+use mysql_async::prelude::Queryable;
+use serde_json::Value;
+use std::time::{Duration, Instant};
 
 /// Each goes to both shards at once; a trap lets none or one of the two pass.
 const LOCK: &str = "LOCK TABLES `ledger`";
@@ -23,6 +25,8 @@ struct Trapped {
     cluster: Cluster,
     traps: Traps,
     ledger: Ledger,
+    /// The shards as the catalog has them behind the lines.
+    lines: Value,
 }
 
 impl Trapped {
@@ -31,6 +35,7 @@ impl Trapped {
         fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
         let ledger = Ledger::start(&mut connect(cluster.port).await, cluster.port).await;
         Self {
+            lines: json(&cluster, &["shard", "list"]),
             cluster,
             traps,
             ledger,
@@ -40,6 +45,7 @@ impl Trapped {
     /// Gives an order, and waits until it has met the traps.
     async fn order(mut self, args: &[&str], traps: &[Trap]) -> Self {
         println!("{args:?}: {traps:?}");
+        self.behind_lines().await;
         self.traps.arm(traps.to_vec());
         // The trap may kill the proxy before it has answered.
         let (code, text) = at(self.cluster.admin, args);
@@ -56,11 +62,37 @@ impl Trapped {
         self
     }
 
+    /// A quickstart that starts again gives the shards their own addresses.
+    async fn behind_lines(&self) {
+        if json(&self.cluster, &["shard", "list"])[0]["port"] != self.lines[0]["port"] {
+            for shard in self.lines.as_array().unwrap() {
+                let (name, port) = (shard["name"].as_str().unwrap(), shard["port"].to_string());
+                let add = ["shard", "add", name, "127.0.0.1", "--port", &port, "--yes"];
+                fine(&self.cluster, &add);
+            }
+        }
+        let until = Instant::now() + PATIENCE;
+        let probe = async || {
+            let mut c = try_connect(self.cluster.port, "root", "").await?;
+            let sql = "SELECT id FROM ledger.row WHERE v = 'on both lines'";
+            c.query_drop(sql).await
+        };
+        loop {
+            let passes = Act::Cut(Duration::ZERO);
+            self.traps.arm([trap("on both lines", SECOND, passes)]);
+            let read = probe().await;
+            if self.traps.sprung(Duration::from_millis(50)).await && read.is_ok() {
+                return;
+            }
+            assert!(Instant::now() < until, "{read:?}");
+        }
+    }
+
     /// A trap has sprung when its request passes, and kills when the answer comes.
     async fn wait_until_killed(&self) {
-        let until = std::time::Instant::now() + PATIENCE;
+        let until = Instant::now() + PATIENCE;
         while std::net::TcpStream::connect(("127.0.0.1", self.cluster.port)).is_ok() {
-            assert!(std::time::Instant::now() < until, "the proxy lives");
+            assert!(Instant::now() < until, "the proxy lives");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
