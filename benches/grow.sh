@@ -29,7 +29,7 @@ before=$(checksum)
 step() { # name, shards afterwards, command
   local began=$EPOCHREALTIME known took pauses counts=
   known=$(ctl reshard history --output json | field job | wc -l)
-  "${@:3}" >/dev/null
+  "${@:3}" >/dev/null # its notes and bars go to the terminal
   took=$(seconds_since "$began")
   wait_until pauses_are_noted
   # The history has the newest first.

@@ -65,7 +65,7 @@ ids_on() { sql "SELECT id FROM bank.account" "$(port_of "$1")" | paste -sd' '; }
 start_load oltp_read_write oltp_read_write --mysql-db=small --table-size=$small --threads="$clients"
 start_load transfers benches/transfer.lua --mysql-db=bank --db-ps-mode=disable --threads=2 \
   --left="$(ids_on s1)" --right="$(ids_on s2)"
-start_load "updates of a table that stays" oltp_update_non_index --mysql-db=stays --table-size=$small --rate=100
+start_load "updates of a table that stays" oltp_update_non_index --mysql-db=stays --table-size=$small
 on='HASH (id) ON (s2, s3)'
 for _ in $(seq $(((switches + 1) / 2))); do
   quietly ctl reshard start --rule small.sbtest1 "$on" --rule bank.account "$on" --auto --wait

@@ -5,10 +5,10 @@ mod forecast;
 mod part;
 mod referred;
 mod views;
+mod weighed;
 
 use crate::Cluster;
 use admin_types::reshard::{ReshardWhat, TableRule};
-use advice::{PartitionLoads, of_group, weights};
 use catalog::reshard::{Goal, Moved, NewReshard, ReshardLimits};
 use catalog::{
     Answer, Catalog, Change, Command, Function, GroupId, JobId, Placement, Rejected, ShardId,
@@ -27,6 +27,7 @@ use sql::shard_by::{Rule, ShardBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use views::with_views;
+use weighed::{Weighed, evened_out, size_notes, weighed};
 
 /// What is wanted, and by whom.
 pub(crate) struct Wanted {
@@ -55,11 +56,8 @@ pub(crate) async fn start(
     let state = cluster.meta.state().await?;
     check_versions(&state)?;
     let flavor = cluster.shards.flavor();
-    let loads = match wanted.what {
-        ReshardWhat::Spread { by_load: true, .. } => cluster.proxies.partitions().await,
-        _ => PartitionLoads::new(),
-    };
-    let jobs = jobs(&catalog, flavor, (&wanted, &loads)).map_err(refused)?;
+    let weighed = weighed(cluster, &catalog, &wanted.what).await?;
+    let jobs = jobs(&catalog, flavor, (&wanted, &weighed)).map_err(refused)?;
     if jobs.is_empty() {
         return Err(refused(
             "there is nothing to move: every row is where it is to be",
@@ -74,6 +72,9 @@ pub(crate) async fn start(
     let mut notes: Vec<_> = found.iter().flat_map(described).chain(room).collect();
     let (time, too_short) = forecast::time(&found, &wanted.limits, &state.past_reshards);
     notes.extend(time);
+    if matches!(wanted.what, ReshardWhat::Spread { by_size: true, .. }) {
+        notes.extend(size_notes(&catalog, &weighed));
+    }
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
     let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();
     if !obstacles.is_empty() {
@@ -145,7 +146,7 @@ fn described(found: &Examined) -> Vec<String> {
 fn jobs(
     catalog: &Catalog,
     flavor: Flavor,
-    (wanted, loads): (&Wanted, &PartitionLoads),
+    (wanted, weighed): (&Wanted, &[Weighed]),
 ) -> Result<Vec<NewReshard>, String> {
     if let ReshardWhat::Remove { shard } = &wanted.what {
         let leaving = catalog.leaving(shard).map_err(|e| e.to_string())?;
@@ -155,9 +156,7 @@ fn jobs(
         }]);
     }
     let tables = match &wanted.what {
-        ReshardWhat::Spread { table, by_load } => {
-            evened_out(catalog, table.as_deref(), (*by_load, loads))?
-        }
+        ReshardWhat::Spread { .. } => evened_out(catalog, weighed)?,
         ReshardWhat::Drain { shards } => drained(catalog, shards)?,
         ReshardWhat::Remove { .. } => Vec::new(),
         ReshardWhat::Move {
@@ -204,26 +203,6 @@ fn jobs(
 fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
     let unknown = || rule::unknown_shard(catalog, name).to_string();
     Ok(catalog.shard_named(name).ok_or_else(unknown)?.id)
-}
-
-/// The table group of `table`, or every one, on all shards that are enabled.
-fn evened_out(
-    catalog: &Catalog,
-    table: Option<&str>,
-    (by_load, loads): (bool, &PartitionLoads),
-) -> Result<Vec<(String, Vec<Moved>)>, String> {
-    let all = enabled(catalog, &[]);
-    let is_worth_it = |t: &Vec<_>| !by_load || !of_group(catalog, t, loads).moves.is_empty();
-    groups(catalog, table)?
-        .into_values()
-        .filter(is_worth_it)
-        .map(|tables| {
-            let text = format!("spread {}", names(&tables));
-            let weights = weights(&tables, loads);
-            let moved = by_function(&tables, |f| spread(f, &all, &weights))?;
-            Ok((text, moved))
-        })
-        .collect()
 }
 
 /// The table group of `table` with `what` on another shard.

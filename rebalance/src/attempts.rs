@@ -41,7 +41,11 @@ impl Attempts {
 
     /// Transactions did not end in time. The next attempt waits longer, or an application whose
     /// transactions all take a little more would never let the tables switch.
-    pub(crate) fn was_blocked(&mut self) {
+    pub(crate) fn was_blocked(&mut self, pause_max: Duration) {
+        if self.transactions_wait < pause_max / 2 {
+            // It was a short one.
+            self.pause = PAUSE;
+        }
         self.blocked = Some(Instant::now());
         self.transactions_wait = self.transactions_wait.saturating_mul(2);
     }
@@ -64,14 +68,15 @@ mod tests {
     #[test]
     fn only_blocked_attempts_wait_longer_and_never_beyond_half_of_the_pause() {
         let mut attempts = Attempts::new();
-        let wait_ms = |a: &Attempts| a.transactions_wait(Duration::from_secs(1)).as_millis();
+        let pause_max = Duration::from_secs(1);
+        let wait_ms = |a: &Attempts| a.transactions_wait(pause_max).as_millis();
         attempts.put_off();
         assert_eq!((wait_ms(&attempts), attempts.blocker_age()), (100, None));
         for expected_ms in [200, 400, 500] {
-            attempts.was_blocked();
+            attempts.was_blocked(pause_max);
             assert_eq!(wait_ms(&attempts), expected_ms);
         }
-        (0..200).for_each(|_| attempts.was_blocked());
+        (0..200).for_each(|_| attempts.was_blocked(pause_max));
         assert_eq!(wait_ms(&attempts), 500);
     }
 }

@@ -3,6 +3,7 @@
 //! the shard is ended, before the catalog forgets it.
 
 use crate::Trouble;
+use crate::attempts::Attempts;
 use crate::conns::Servers;
 use crate::cutover::wait_for_epoch;
 use crate::fence::{Fence, beyond_reach};
@@ -20,8 +21,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use txn::unfinished;
 
-/// Pause between two attempts, and between two looks at what is waited for.
-const ATTEMPT_PAUSE: Duration = Duration::from_secs(2);
+/// Pause between two looks at the orders, and at what is waited for.
+const ORDERS_LOOK: Duration = Duration::from_millis(200);
 const LOOK: Duration = Duration::from_millis(10);
 /// How long statements of before may take before an attempt is given up; nothing is held meanwhile.
 const STATEMENTS_TIME: Duration = Duration::from_secs(10);
@@ -32,6 +33,7 @@ const NAMED_MAX: usize = 5;
 
 /// Works until the shard has left, or the job is to end.
 pub(crate) async fn leave(cx: &Context) -> Result<(), Trouble> {
+    let mut attempts = Attempts::new();
     loop {
         let Some((catalog, now)) = cx.now() else {
             return Ok(());
@@ -41,22 +43,23 @@ pub(crate) async fn leave(cx: &Context) -> Result<(), Trouble> {
         }
         if let Some(resting) = Throttle::resting(&now.asked.limits) {
             cx.report.say(&resting).await;
-        } else if cx.is_to_switch() {
+        } else if cx.is_to_switch() && attempts.is_due() {
             cx.report.say("waiting for those who use the shard").await;
-            match attempt(cx, &catalog, &now).await? {
+            match attempt(cx, (&catalog, &now), &mut attempts).await? {
                 Ok(()) => return Ok(()),
                 Err(trouble) => cx.report.trouble(&trouble).await,
             }
+            attempts.put_off();
         }
-        tokio::time::sleep(ATTEMPT_PAUSE).await;
+        tokio::time::sleep(ORDERS_LOOK).await;
     }
 }
 
 /// One attempt; the inner error says why it was given up, with everything as before.
 async fn attempt(
     cx: &Context,
-    catalog: &Catalog,
-    now: &Reshard,
+    (catalog, now): (&Catalog, &Reshard),
+    attempts: &mut Attempts,
 ) -> Result<Result<(), Trouble>, Trouble> {
     let leaves = &now.asked.leaves;
     if let Err(trouble) = nothing_is_lost(cx, catalog, now).await {
@@ -74,7 +77,8 @@ async fn attempt(
     let work = async {
         wait_for_epoch((&cx.servers, &cx.peers), tables.clone(), held.epoch, until).await?;
         for shard in &mut all {
-            shard.end(&cx.servers, (&held, &tables), until).await?;
+            let limits = (until, attempts.transactions_wait(pause));
+            shard.end(&cx.servers, (&held, &tables), limits).await?;
         }
         if held.lock_keeper().is_some_and(|s| leaves.contains(&s)) {
             // One that was on its way to the shard meanwhile would be a lock that the next keeper does not
@@ -102,10 +106,14 @@ async fn attempt(
     match done {
         Ok(()) => {
             tracing::info!(job = cx.job().0, waited = ?began.elapsed(), "a shard has left");
+            cx.report.switched(began.elapsed());
             Ok(Ok(()))
         }
         Err(trouble) => {
             cx.step(ReshardStep::Release).await?;
+            if trouble.is_for_lock() {
+                attempts.was_blocked(pause);
+            }
             Ok(Err(trouble))
         }
     }
@@ -246,14 +254,15 @@ impl Leaving {
         &mut self,
         servers: &Servers,
         (catalog, tables): (&Catalog, &[TableName]),
-        until: Instant,
+        (until, transactions_wait): (Instant, Duration),
     ) -> Result<(), Trouble> {
         self.fence.end_the_gone(servers).await?;
         let is_view = |t: &TableName| catalog.tables.get(t).is_some_and(|t| t.is_view());
         let tables = tables.iter().filter(|t| !is_view(t));
         let tables: Vec<_> = tables.map(|t| format!("{} WRITE", quoted(t))).collect();
         if !tables.is_empty() {
-            self.until_unused(servers, &tables.join(", "), until)
+            let unused_by = until.min(Instant::now() + transactions_wait);
+            self.until_unused(servers, &tables.join(", "), unused_by)
                 .await?;
         }
         self.end_sessions().await?;
@@ -274,8 +283,6 @@ impl Leaving {
         tables: &str,
         until: Instant,
     ) -> Result<(), Trouble> {
-        let now = Instant::now();
-        let until = now + until.saturating_duration_since(now) / 2;
         let sql = format!("LOCK TABLES {tables}");
         loop {
             match try_lock((servers, self.shard), &mut self.conn, &sql).await {
@@ -286,7 +293,7 @@ impl Leaving {
                 Err(e) if !e.is_for_lock() => return Err(e),
                 Err(_) if Instant::now() > until => {
                     let shard = &self.conn.shard;
-                    return Err(Trouble::new(format!(
+                    return Err(Trouble::in_use(format!(
                         "a transaction on {shard} still uses reference tables"
                     )));
                 }

@@ -37,6 +37,7 @@ mod progress;
 pub mod rehearse;
 mod replicas;
 mod settings;
+pub mod sizes;
 mod store;
 mod table;
 mod throttle;

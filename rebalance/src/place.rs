@@ -2,7 +2,7 @@
 
 use crate::Trouble;
 use crate::table::MovingTable;
-use catalog::{Placement, ShardId};
+use catalog::{Placement, ShardId, Sharding};
 use router::args::ParamRef;
 use router::args::text_keys::TextKeys;
 use router::place::key_of;
@@ -11,6 +11,7 @@ use shard::{RowStream, ServerConn};
 use smallvec::SmallVec;
 use std::collections::HashMap;
 use wire::cells::RowShape;
+use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
 
 /// What is known of texts as keys.
@@ -62,6 +63,24 @@ impl Places {
             ))
         })?;
         Ok(Placed::To(SmallVec::from_slice(&[shard])))
+    }
+
+    /// The partition of a row that has the columns of the sharding key and no others; `None` if that is not
+    /// known (yet).
+    pub(crate) fn partition(
+        &self,
+        sharding: &Sharding,
+        (columns, row): (&[ResultColumn], &[u8]),
+    ) -> Result<Option<usize>, Trouble> {
+        let format = RowFormat::Binary;
+        let mut cells = SmallVec::<[Option<&[u8]>; 4]>::new();
+        RowShape { columns, format }.each(row, |_, value| cells.push(value))?;
+        let value = |part: usize| match columns.get(part).zip(cells.get(part)) {
+            Some((column, value)) => ParamRef::of_cell(column, *value),
+            None => ParamRef::Opaque,
+        };
+        let key = key_of(sharding, &self.0, value).ok();
+        Ok(key.and_then(|key| sharding.group.compiled().partition(&key).ok()))
     }
 
     /// Asks a server about the texts that were looked for in vain; true if there were any.

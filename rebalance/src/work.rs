@@ -337,7 +337,7 @@ impl<'c> Work<'c> {
                 self.resume().await?;
                 if trouble.is_for_lock() {
                     cx.report.is_kept_waiting();
-                    attempts.was_blocked();
+                    attempts.was_blocked(pause);
                 }
                 let trouble = keepers::named(&cx.peers, cx.job(), trouble).await;
                 cx.report.gave_up(&trouble);

@@ -129,7 +129,13 @@ pub(super) fn routes() -> Router<App> {
 
 async fn history(State(app): State<App>) -> Reply<Vec<ReshardRecord>> {
     let state = app.orders.meta().state().await.map_err(failed)?;
-    Ok(Json(state.past_reshards.into_iter().rev().collect()))
+    let mut all: Vec<_> = state.past_reshards.into_iter().rev().collect();
+    // A record is brought up to date when the catalog changes; the pause is noted after the switch.
+    for record in &mut all {
+        let noted = state.reshards.get(&record.job).and_then(|p| p.pause_ms);
+        record.pause_ms = noted.or(record.pause_ms);
+    }
+    Ok(Json(all))
 }
 
 async fn advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {

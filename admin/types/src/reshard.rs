@@ -16,6 +16,9 @@ pub enum ReshardWhat {
         /// Partitions of ranges and lists count by the statements on them, not each as one.
         #[serde(default)]
         by_load: bool,
+        /// They count by their bytes.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        by_size: bool,
     },
     /// Every row leaves some shards.
     Drain {

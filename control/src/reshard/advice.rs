@@ -55,7 +55,10 @@ fn spare_percent(loads: impl Iterator<Item = u64> + Clone) -> u64 {
 }
 
 /// Where a function puts each partition.
-fn places(function: Option<&Function>, tables: &[Arc<Table>]) -> BTreeMap<String, ShardId> {
+pub(super) fn places(
+    function: Option<&Function>,
+    tables: &[Arc<Table>],
+) -> BTreeMap<String, ShardId> {
     match function {
         Some(Function::Range(parts)) => parts.iter().map(|p| (p.name.clone(), p.shard)).collect(),
         Some(Function::List(parts)) => parts.iter().map(|p| (p.name.clone(), p.shard)).collect(),

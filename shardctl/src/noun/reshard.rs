@@ -59,13 +59,20 @@ pub(crate) struct Moving {
     /// With --spread: partitions of ranges and lists count by the statements on them, not each as one.
     #[arg(long, requires = "spread")]
     by_load: bool,
+    /// With --spread: they count by their bytes. The sharding keys of all rows are read for that.
+    #[arg(long, requires = "spread", conflicts_with = "by_load")]
+    by_size: bool,
 }
 
 impl What {
-    fn read(&self, by_load: bool) -> Result<ReshardWhat, String> {
+    fn read(&self, by_load: bool, by_size: bool) -> Result<ReshardWhat, String> {
         if let Some(table) = &self.spread {
             let table = Some(table.clone()).filter(|t| !t.is_empty());
-            return Ok(ReshardWhat::Spread { table, by_load });
+            return Ok(ReshardWhat::Spread {
+                table,
+                by_load,
+                by_size,
+            });
         }
         if let Some(shards) = self.drain.clone() {
             return Ok(ReshardWhat::Drain { shards });
@@ -273,7 +280,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
     match verb {
         Verb::Plan { what } => {
             let order = Order::Reshard {
-                what: what.what.read(what.by_load)?,
+                what: what.what.read(what.by_load, what.by_size)?,
                 auto: false,
                 limits: none(),
             };
@@ -293,7 +300,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             how,
         } => {
             let order = Order::Reshard {
-                what: what.what.read(what.by_load)?,
+                what: what.what.read(what.by_load, what.by_size)?,
                 auto: *auto,
                 limits: limits.read(None),
             };

@@ -71,3 +71,28 @@ async fn hot_partitions_are_found_and_moved() {
     );
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_partitions_are_found_and_moved() {
+    let cluster = Cluster::start("reshard-by-size", 2, &[]);
+    let statements = [
+        "CREATE DATABASE m",
+        "USE m",
+        "CREATE TABLE t (id INT, k VARCHAR(9), v VARCHAR(200), PRIMARY KEY (id, k)) SHARD BY LIST (k) \
+         (PARTITION a VALUES IN ('a') ON s1, PARTITION b VALUES IN ('b') ON s1, \
+         PARTITION c VALUES IN ('c') ON s2, PARTITION d DEFAULT ON s2)",
+        // By its collation, the first one belongs to partition b.
+        "INSERT INTO t SELECT seq, IF(seq % 3 = 0, 'B', 'a'), REPEAT('x', 200) FROM seq_1_to_6000",
+        "INSERT INTO t VALUES (1, 'c', ''), (1, 'é', '')",
+        "ANALYZE TABLE t",
+    ];
+    run(&mut connect(cluster.port).await, &statements).await;
+    let plan = fine(&cluster, &["reshard", "plan", "--spread", "--by-size"]);
+    assert!(
+        plan.contains("partition b of m.t, about 1 MiB, goes to s2"),
+        "{plan}"
+    );
+    super::start(&cluster, &["--spread", "m.t", "--by-size"]);
+    assert_eq!(counts(&cluster, 2, "m.t").await, [4_000, 2_002]);
+    cluster.stop();
+}

@@ -1,7 +1,7 @@
 //! One command grows a quickstart from two shards to four, and one shrinks it back, under load.
 
 use super::load::Load;
-use super::{counts, jobs, run};
+use super::{counts, jobs, run, wait};
 use crate::binaries::{SHARDWRIGHT, shardctl};
 use crate::cluster::{Cluster, connect};
 use crate::shardctl::{fine, json, refused};
@@ -23,6 +23,9 @@ async fn two_shards_become_four_and_two_again() {
     let four = counts(&cluster, 4, "bank.account").await;
     assert!(four.iter().all(|n| *n > 400), "{four:?}");
     assert_eq!(jobs(&cluster)[0]["phase"], "switched");
+    wait(&cluster, "the pause", |jobs| !jobs[0]["pause_ms"].is_null());
+    let last = &json(&cluster, &["reshard", "history"])[0];
+    assert!(last["pause_ms"].is_u64(), "{last}");
 
     for (names, why) in [
         (&["s3", "s9"][..], "no shard s9"),
