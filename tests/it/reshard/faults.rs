@@ -101,8 +101,8 @@ async fn whatever_goes_wrong_on_the_way_every_row_arrives_once() {
     let mut cluster = Cluster::start("reshard-faults", 3, &["--meta", "1"]);
     // Whoever is killed is followed after this time.
     fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
-    let mut c = connect(cluster.port).await;
-    let ledger = Ledger::start(&mut c, cluster.port).await;
+    run(&mut connect(cluster.port).await, &Ledger::SCHEMA).await;
+    let ledger = Ledger::start(cluster.port);
     let mut given_up = 0;
     for round in 0..rounds {
         let what = MOVES[round % MOVES.len()];

@@ -6,7 +6,7 @@ use crate::shardctl::fine;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Two hours of the day that begin in so many.
-fn hours_in(hours: u64) -> String {
+pub(super) fn hours_in(hours: u64) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let hour = now.as_secs() / 3600 + hours;
     format!("{:02}:00-{:02}:00", hour % 24, (hour + 2) % 24)

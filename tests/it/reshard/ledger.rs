@@ -81,15 +81,15 @@ async fn write(shared: Arc<Shared>, first: u64) {
 }
 
 impl Ledger {
-    /// Makes the table and starts to write.
-    pub async fn start(c: &mut Conn, port: u16) -> Ledger {
-        for sql in [
-            "CREATE DATABASE ledger",
-            "CREATE TABLE ledger.row (id BIGINT, k TINYINT, v VARCHAR(20), PRIMARY KEY (id, k)) \
-             SHARD BY HASH (id)",
-        ] {
-            c.query_drop(sql).await.unwrap();
-        }
+    /// What makes the table.
+    pub const SCHEMA: [&str; 2] = [
+        "CREATE DATABASE ledger",
+        "CREATE TABLE ledger.row (id BIGINT, k TINYINT, v VARCHAR(20), PRIMARY KEY (id, k)) \
+         SHARD BY HASH (id)",
+    ];
+
+    /// Starts to write.
+    pub fn start(port: u16) -> Ledger {
         let shared = Arc::new(Shared::default());
         shared.port.store(port, Ordering::Relaxed);
         let first = (1..=3).map(|n| n * 1_000_000_000);

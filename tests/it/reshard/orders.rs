@@ -1,10 +1,12 @@
 //! What a DBA orders while rows move holds, and a command that waits reports what became of them.
 
+use super::hours::hours_in;
 use super::{counts, finish, jobs, run, start, wait};
 use crate::cluster::{Cluster, connect};
 use crate::shardctl::{at, fine, json, refused};
 use mysql_async::Conn;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 const TO_S2: [&str; 3] = ["--rule", "m.t", "HASH (id) ON (s2)"];
 
@@ -35,32 +37,34 @@ fn attempts_held(cluster: &Cluster) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paused_redistribution_does_not_switch() {
+async fn a_switch_waits_for_the_end_of_a_pause_and_of_a_transaction() {
     let (cluster, mut c) = with_table("reshard-paused").await;
-    // All is copied and compared, and only this keeps it from switching.
+    let ready = ["reshard", "start", "--wait", "--pause-ms-max", "20000"];
+    fine(&cluster, &[&ready[..], &TO_S2].concat());
+    let job = jobs(&cluster)[0]["job"].to_string();
+    // All is copied and compared, and in the end only the pause keeps it from switching.
     fine(
         &cluster,
-        &[&["reshard", "start", "--wait"][..], &TO_S2].concat(),
+        &["reshard", "set", &job, "--between", &hours_in(3)],
     );
-    run(&mut c, &["BEGIN", "SELECT * FROM t"]).await;
-    let job = jobs(&cluster)[0]["job"].to_string();
     fine(&cluster, &["reshard", "cutover", &job]);
-    wait(&cluster, "two attempts", |jobs| {
-        jobs[0]["attempts_given_up"].as_u64() > Some(1)
-    });
-    assert_eq!(
-        attempts_held(&cluster),
-        1,
-        "statements waited twice for one transaction"
-    );
     fine(&cluster, &["reshard", "pause", &job]);
-    run(&mut c, &["COMMIT"]).await;
+    fine(&cluster, &["reshard", "set", &job, "--between", "always"]);
+    // Time to do what it must not.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     wait(&cluster, "the pause", |jobs| {
-        assert_ne!(jobs[0]["phase"], "switched");
+        assert_eq!(jobs[0]["phase"], "copying");
         jobs[0]["stage"] == "paused"
     });
     refused(&cluster, &["reshard", "cutover", &job], "resume");
+
+    run(&mut c, &["BEGIN", "SELECT * FROM t"]).await;
     fine(&cluster, &["reshard", "resume", &job]);
+    wait(&cluster, "two attempts", |jobs| {
+        jobs[0]["attempts_given_up"].as_u64() > Some(1)
+    });
+    assert_eq!(attempts_held(&cluster), 1, "one transaction, one wait");
+    run(&mut c, &["COMMIT"]).await;
     wait(&cluster, "the switch", |jobs| {
         jobs[0]["phase"] == "switched"
     });

@@ -31,9 +31,11 @@ struct Trapped {
 
 impl Trapped {
     async fn start(name: &str) -> Self {
-        let Bed { cluster, traps, .. } = Bed::new(name, "xa").await;
+        let bed = Bed::new(name, "xa").await;
+        bed.set_up(&Ledger::SCHEMA.map(String::from)).await;
+        let Bed { cluster, traps, .. } = bed;
         fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
-        let ledger = Ledger::start(&mut connect(cluster.port).await, cluster.port).await;
+        let ledger = Ledger::start(cluster.port);
         Self {
             lines: json(&cluster, &["shard", "list"]),
             cluster,
