@@ -155,7 +155,7 @@ mod tests {
             "string[]" => json!(["x"]),
             "integer" | "integer?" => json!(1),
             "boolean" | "boolean?" => json!(true),
-            "ReshardWhat" => json!({ "drain": { "shard": "s1" } }),
+            "ReshardWhat" => json!({ "drain": { "shards": ["s1"] } }),
             "ReshardLimits" => json!({ "paused": true }),
             // Rights are read from their names.
             "string" | "string?" => json!("read"),
