@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use wire::command::execute::ParamList;
 
 /// Rows that are read at once.
-const STRETCH_ROWS: u32 = 5_000;
+pub(crate) const STRETCH_ROWS: u32 = 5_000;
 /// Changed rows that one statement names.
 const CHANGED_MAX: usize = 250;
 /// How often the place in the log is written down.
@@ -333,7 +333,9 @@ impl Lane {
             Some((Copied::UpTo(low), _)) => Some(low),
             _ => None,
         };
-        let high = bound(conn, table, &shared.serving(table), low.as_deref()).await?;
+        // Who is to work a part of the time does so in shorter turns: statements wait as long as one takes.
+        let rows = STRETCH_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
+        let high = bound(conn, table, &shared.serving(table), (low.as_deref(), rows)).await?;
         // Elsewhere a snapshot is as new as the log; see `prepare`.
         let lock = match conn.version.contains("MariaDB") {
             true => "",
@@ -371,12 +373,12 @@ async fn patiently(conn: &mut ServerConn, sql: &str) -> Result<(), Trouble> {
     Err(Trouble::new(format!("rows on {} stay locked", conn.shard)))
 }
 
-/// The key of the last row of the next stretch; `None` if it has all the rest.
+/// The key of the last row of the next stretch of so many; `None` if it has all the rest.
 pub(crate) async fn bound(
     conn: &mut ServerConn,
     table: &MovingTable,
     copy: &str,
-    low: Option<&[String]>,
+    (low, rows): (Option<&[String]>, u32),
 ) -> Result<Option<Vec<String>>, Trouble> {
     let key = &table.key;
     let sql = format!(
@@ -384,7 +386,7 @@ pub(crate) async fn bound(
         key.shown(),
         key.between(low, None),
         key.order(),
-        STRETCH_ROWS - 1
+        rows - 1
     );
     let answer = conn.run(&sql).await?;
     let rows = answer.text_rows()?;

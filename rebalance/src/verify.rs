@@ -4,7 +4,7 @@
 
 use crate::Trouble;
 use crate::conns::{Conns, Role};
-use crate::copy::{Shared, bound};
+use crate::copy::{STRETCH_ROWS, Shared, bound};
 use crate::key::Literal;
 use crate::table::MovingTable;
 use catalog::definition::{Column, TableDefinition};
@@ -154,7 +154,13 @@ impl Comparison {
         let (table, mut high) = (&shared.tables[n], None);
         let serving = shared.serving(table);
         for source in &table.sources {
-            high = bound(self.conns.on(*source).await?, table, &serving, low).await?;
+            high = bound(
+                self.conns.on(*source).await?,
+                table,
+                &serving,
+                (low, STRETCH_ROWS),
+            )
+            .await?;
             if high.is_some() {
                 break;
             }

@@ -16,7 +16,7 @@ use crate::prepare::prepare;
 use crate::rehearse::READY;
 use crate::store::Place;
 use crate::table::Route;
-use crate::throttle::Throttle;
+use crate::throttle::{Throttle, rest};
 use crate::verify::{Compared, Comparison, Doubt, Pass};
 use catalog::record::PlacementRecord;
 use catalog::reshard::ReshardLimits;
@@ -156,7 +156,7 @@ impl<'c> Work<'c> {
 
     /// Copies and follows until the catalog has the job in another phase, or it is to end.
     pub(crate) async fn until_next_phase(&mut self) -> Result<(), Trouble> {
-        let mut attempts = Attempts::new();
+        let (mut attempts, mut compares_at) = (Attempts::new(), Instant::now());
         loop {
             self.check()?;
             let Some((_, now)) = self.cx.now() else {
@@ -179,7 +179,14 @@ impl<'c> Work<'c> {
             let is_copied = self.lanes.values().all(|l| l.is_copied());
             if is_copied && self.pass.is_some() && !self.shared.is_paused.get() {
                 report.stage("comparing");
+                if Instant::now() < compares_at {
+                    tokio::time::sleep(LOOK).await;
+                    continue;
+                }
+                let began = Instant::now();
                 self.compare().await?;
+                compares_at =
+                    Instant::now() + rest((0, began.elapsed()), 0, limits.work_percent_max);
             } else if self.pass.is_none() && self.cx.is_to_switch() && attempts.is_due() {
                 self.end_old_transactions(&now).await;
                 if self.attempt(&now, &mut attempts).await? {

@@ -37,7 +37,10 @@ impl TokenRange {
 
     /// The bytes of the statement's text from its first token to its last; an empty range if it has none.
     pub fn bytes(self, tokens: &[Token]) -> std::ops::Range<usize> {
-        let first = tokens.get(self.start as usize).map_or(0, |t| t.start);
+        let behind_all = tokens.last().map_or(0, |t| t.end);
+        let first = tokens
+            .get(self.start as usize)
+            .map_or(behind_all, |t| t.start);
         let last = (self.end as usize)
             .checked_sub(1)
             .and_then(|i| tokens.get(i));
