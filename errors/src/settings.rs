@@ -70,6 +70,16 @@ area! {
     UnknownOwnVariable { variable: String } = ER_UNKNOWN_SYSTEM_VARIABLE, Mistake, No:
         "Unknown system variable '{variable}'";
 
+    /// What an escape or a byte beyond ASCII means in a name depends on the server and its settings; the
+    /// proxy would read another variable back.
+    VariableName { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "the name {name} is not supported for a user variable; write it without backslashes and doubled \
+         quotes, in UTF-8";
+
+    /// Such a value is computed on a connection that other sessions have afterwards.
+    AssignsInValue = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "a user variable cannot be assigned (:=) inside of this statement; SET it before";
+
     /// A variable of the proxy takes other values.
     OwnValue { variable: String, value: String, allowed: &'static str } = ER_WRONG_VALUE_FOR_VAR, Mistake, No:
         "Variable '{variable}' can't be set to the value of '{value}'; it takes {allowed}";

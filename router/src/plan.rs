@@ -293,9 +293,7 @@ impl Read<'_> {
                 return Ok(local::virtual_tables(known));
             }
         }
-        if let Some(variable) = self.own_variable() {
-            return Err(SettingError::UnknownOwnVariable { variable }.into());
-        }
+        self.check_variables()?;
         match statement {
             Statement::Query
             | Statement::Insert(_)
@@ -344,16 +342,27 @@ impl Read<'_> {
         }
     }
 
-    /// A user variable by which the proxies tell shards what to keep, if the statement names one.
-    fn own_variable(&self) -> Option<String> {
+    /// Refuses user variables whose names are not sure, and those by which shards keep images.
+    fn check_variables(&self) -> Result<(), SettingError> {
         if !self.traits.reads_user_variables {
-            return None;
+            return Ok(());
         }
-        let variables = self.tokens.iter().filter(|t| t.kind == TokenKind::UserVar);
-        let name = |t: &sql::Token| user_variable_name(self.text.get(t.range())?);
-        let mut names = variables.filter_map(name);
-        let own = names.find(|n| OWN_VARIABLES.contains(&n.as_str()));
-        own.map(|name| format!("@{name}"))
+        for t in self.tokens.iter().filter(|t| t.kind == TokenKind::UserVar) {
+            let written = &self.text[t.range()];
+            match user_variable_name(written) {
+                // A lone @, as in `user`@ `host`, is the server's to judge.
+                None if written.len() > 1 => {
+                    let name = String::from_utf8_lossy(written).into_owned();
+                    return Err(SettingError::VariableName { name });
+                }
+                Some(own) if OWN_VARIABLES.contains(&own.as_str()) => {
+                    let variable = format!("@{own}");
+                    return Err(SettingError::UnknownOwnVariable { variable });
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// The shard for statements that any shard can answer.

@@ -2,8 +2,10 @@
 //! them once gave rows of one shard for all, or ran with rights that its user does not have.
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
+use crate::protocol::Raw;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Row, Value};
+use wire::framer::Expect;
 
 async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
@@ -440,4 +442,61 @@ async fn a_sequence_is_a_table_and_its_last_value_is_no_other_sessions() {
     .await;
     assert_eq!(error_of(&mut c, "SELECT NEXTVAL(s)").await.0, 4091);
     assert_eq!(error_of(&mut c, "DROP TABLE s").await.0, 1051);
+}
+
+#[tokio::test]
+async fn what_is_assigned_is_read_back_or_refused() {
+    let (mut c, _) = twenty().await;
+    for sql in [
+        &br"SELECT 1 INTO @'\x'"[..],
+        b"SET @`a``b` = 1",
+        b"SELECT 1 INTO @\xe9",
+        b"SHOW TABLES WHERE @leak := 1",
+        b"SET autocommit = (@leak := 1)",
+        b"SET session_track_schema = (@leak := 1)",
+        b"SET STATEMENT max_join_size = (@leak := 9) FOR SELECT 1",
+        b"SET GLOBAL max_connections = (@leak := 999)",
+    ] {
+        let done = c.query_drop(sql).await;
+        let is_refused = matches!(&done, Err(mysql_async::Error::Server(e)) if e.code == 1235);
+        assert!(is_refused, "{}: {done:?}", String::from_utf8_lossy(sql));
+    }
+    let utf16 = [
+        "SET character_set_results = utf16",
+        "SET @x = 5, @y = 1.5",
+        "SET NAMES utf8mb4",
+    ];
+    run(&mut c, &utf16).await;
+    let sum: Vec<f64> = c.query("SELECT @x + @y FROM t").await.unwrap();
+    assert_eq!(sum, [6.5; 20]);
+    // More than an answer of the proxy's own may have.
+    run(
+        &mut c,
+        &["SET @b = 'old'", "SELECT REPEAT('x', 6000000) INTO @b"],
+    )
+    .await;
+    assert_eq!(
+        c.query_first("SELECT LENGTH(@b)").await.unwrap(),
+        Some(6_000_000)
+    );
+}
+
+#[test]
+fn a_decimal_is_no_sql_and_errors_keep_their_letters() {
+    let mut r = Raw::log_in_at(shared().port);
+    let mut ask = |command: &[u8], expect| {
+        r.send(0, command);
+        r.answer(expect, 0).remove(0).1
+    };
+    let id = ask(b"\x16SET @a = ?", Expect::Prepare)[1..5].to_vec();
+    for (digits, first) in [(&b"-1.5"[..], 0), (b"1, @b = 7", 0xff)] {
+        let head = [0, 1, 0, 0, 0, 0, 1, 246, 0, digits.len() as u8];
+        assert_eq!(
+            ask(&[&[0x17][..], &id, &head, digits].concat(), Expect::Result)[0],
+            first
+        );
+    }
+    ask(b"\x03SET NAMES latin1", Expect::Result);
+    let error = ask(b"\x03SET time_zone = '\xe9'", Expect::Result);
+    assert!(error.ends_with(b"'\xe9'"), "{error:?}");
 }

@@ -84,6 +84,8 @@ pub struct ErrPacket {
     pub sqlstate: [u8; 5],
     /// Text for people.
     pub message: String,
+    /// Its bytes where they are not UTF-8: a server writes it in the client's character set.
+    sent: Option<Box<[u8]>>,
 }
 
 impl ErrPacket {
@@ -94,6 +96,7 @@ impl ErrPacket {
             code,
             sqlstate,
             message: message.into(),
+            sent: None,
         }
     }
 
@@ -110,6 +113,7 @@ impl ErrPacket {
         Ok(Self {
             code,
             sqlstate,
+            sent: (message.as_bytes() != r.rest()).then(|| r.rest().into()),
             message,
         })
     }
@@ -120,7 +124,9 @@ impl ErrPacket {
         out.extend_from_slice(&self.code.to_le_bytes());
         out.push(b'#');
         out.extend_from_slice(&self.sqlstate);
-        out.extend_from_slice(self.message.as_bytes());
+        let unchanged = |sent: &&[u8]| String::from_utf8_lossy(sent) == self.message;
+        let sent = self.sent.as_deref().filter(unchanged);
+        out.extend_from_slice(sent.unwrap_or(self.message.as_bytes()));
     }
 }
 

@@ -2,10 +2,10 @@
 //! follow it to whatever connection comes next.
 
 use super::Run;
-use crate::session::allowed::check_size;
+use crate::session::allowed::{SETTINGS_BYTES_MAX, check_size};
 use crate::session::{Session, Stop};
 use catalog::ShardId;
-use shard::verbs::read_back::{VariableValue, user_variables};
+use shard::verbs::read_back::{VariableValue, user_variables, user_variables_within};
 use shard::{ServerConn, ShardError};
 use sql::TokenKind;
 
@@ -26,9 +26,20 @@ pub(crate) async fn take_over(
     shard: ShardId,
     names: &[String],
 ) -> Result<(), Stop> {
-    let conn = s.branches.held(shard)?.conn()?;
-    let readings = user_variables(conn, names).await?;
-    keep(s, shard, readings)
+    let branch = s.branches.held(shard)?;
+    match user_variables_within(branch.conn()?, names, SETTINGS_BYTES_MAX).await {
+        Ok(Some(readings)) => keep(s, shard, readings),
+        Ok(None) => {
+            branch.pins.variables_apart = true;
+            Ok(())
+        }
+        Err(e) => {
+            branch.lease.discard();
+            // The client has its answer, and its next statement must not find the old values.
+            s.client.release = true;
+            Err(e.into())
+        }
+    }
 }
 
 /// The same from a connection that the session has for one statement.
@@ -57,10 +68,7 @@ pub(super) async fn take_over_all(s: &mut Session, shard: ShardId) -> Result<(),
     let branch = s.branches.held(shard)?;
     let conn = branch.conn()?;
     match conn.user_variable_names(mariadb).await {
-        Ok(names) => {
-            let readings = user_variables(conn, &names).await?;
-            keep(s, shard, readings)
-        }
+        Ok(names) => take_over(s, shard, &names).await,
         // The server does not say: only this connection knows them.
         Err(ShardError::Server { .. }) => {
             branch.pins.variables_apart = true;

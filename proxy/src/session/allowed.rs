@@ -7,7 +7,7 @@ use shard::Settings;
 use sql::LexMode;
 
 /// Bytes of all settings and user variables of one session.
-const SETTINGS_BYTES_MAX: usize = 1 << 20;
+pub(crate) const SETTINGS_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) fn check_size(settings: &shard::Settings) -> Result<(), Stop> {
     if settings.bytes() > SETTINGS_BYTES_MAX {

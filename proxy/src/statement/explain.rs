@@ -116,6 +116,10 @@ async fn ask(
     let login = lease.login();
     let conn = lease.conn()?;
     conn.plan_session(settings, database);
+    if text.windows(2).any(|pair| pair == b":=") {
+        // It may assign a user variable, which no other session is to find.
+        conn.state_is_doubtful();
+    }
     conn.query(text).await?;
     // ANALYZE takes as long as what it explains.
     let ending = Ending::with_client(login, conn.thread_id);

@@ -60,7 +60,11 @@ fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
         return false;
     }
     // CREATE [OR REPLACE] [DEFINER = x@y] [AGGREGATE] PROCEDURE ...
-    for n in 0..12 {
+    let words = c
+        .rest()
+        .iter()
+        .take_while(|t| t.kind != TokenKind::Op(Op::Semicolon));
+    for n in 0..words.take(12).count() {
         if ["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT", "PACKAGE"]
             .iter()
             .any(|w| c.is_word_at(n, w))
@@ -93,6 +97,8 @@ mod tests {
     #[test]
     fn semicolons_outside_strings_and_bodies() {
         assert_eq!(cut("select ';' ; select 2;"), ["select ';'", "select 2"]);
+        let two = ["CREATE SCHEMA z", "DROP PROCEDURE p"];
+        assert_eq!(cut("CREATE SCHEMA z; DROP PROCEDURE p"), two);
         assert_eq!(cut(";;"), Vec::<&str>::new());
         assert_eq!(cut("select 1 -- ; x"), ["select 1 -- ; x"]);
         let trigger = "/*!50003 CREATE*/ /*!50017 DEFINER=`a`@`b`*/ /*!50003 TRIGGER t BEFORE INSERT ON x \

@@ -15,11 +15,14 @@ static FIRST_OF: LazyLock<HashMap<char, char>> = LazyLock::new(|| {
         .collect()
 });
 
-/// The name in `@name`, in the spelling that stands for all those that mean the same variable.
+/// The name in `@name`, in the spelling that stands for all those that mean the same variable; `None` if
+/// it has escapes, or is not UTF-8.
 pub fn user_variable_name(raw: &[u8]) -> Option<String> {
     let s = std::str::from_utf8(raw.get(1..)?).ok()?;
     let s = match s.chars().next()? {
-        '`' | '\'' | '"' => s.get(1..s.len() - 1)?,
+        quote @ ('`' | '\'' | '"') => s
+            .get(1..s.len() - 1)
+            .filter(|s| !s.contains([quote, '\\']))?,
         _ => s,
     };
     Some(one_spelling(s))

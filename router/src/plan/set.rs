@@ -4,9 +4,9 @@ use super::{Local, Plan, Read, server};
 use crate::Refusal;
 use crate::traits::is_word;
 use errors::{PrepareError, SettingError};
-use sql::TokenKind;
 use sql::ident::name_of;
 use sql::set::{Set, SetTarget};
+use sql::{Op, Token, TokenKind};
 
 /// Variables that the proxy cannot let a session change, and why.
 const REFUSED: [(&str, &str); 9] = [
@@ -43,6 +43,7 @@ const OF_SESSION: [&[u8]; 3] = [b"SET", b"USE", b"EXECUTE"];
 
 impl Read<'_> {
     pub(super) fn set(self, set: &Set) -> Result<Plan, Refusal> {
+        self.check_assignments(set)?;
         let local = match set {
             Set::Session(list) => {
                 let sets = |name: &str| {
@@ -60,6 +61,30 @@ impl Read<'_> {
             Set::Global(list) => Local::SetGlobal(list.clone()),
         };
         Ok(Plan::Local(Box::new(local)))
+    }
+
+    /// Values of variables that the proxy keeps, or sets elsewhere, are computed apart: what they assign is
+    /// not read back.
+    fn check_assignments(self, set: &Set) -> Result<(), SettingError> {
+        let is_own = |n: &str| {
+            n == "autocommit" || n.starts_with("session_track_") || n.starts_with("shardwright_")
+        };
+        let is_apart = |(i, t): (usize, &Token)| match set {
+            Set::Global(_) => true,
+            Set::Statement(at) => i < *at,
+            Set::Session(list) => list.iter().any(|a| {
+                matches!(&a.target, SetTarget::Session(name) if is_own(name))
+                    && a.value.contains(&(t.start as usize))
+            }),
+        };
+        let assigns = |(i, t): &(usize, &Token)| {
+            let next = self.tokens.get(i + 1).map(|t| t.kind);
+            t.kind == TokenKind::UserVar && next == Some(TokenKind::Op(Op::Assign))
+        };
+        match self.tokens.iter().enumerate().filter(assigns).any(is_apart) {
+            true => Err(SettingError::AssignsInValue),
+            false => Ok(()),
+        }
     }
 
     /// Looks at SET STATEMENT ... FOR, behind which token `at` begins the statement.

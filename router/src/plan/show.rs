@@ -8,7 +8,7 @@ use crate::traits::is_word;
 use crate::virtual_tables::{self, VirtualListing};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, Placement, ShardId};
-use errors::{ClientError, ReadError};
+use errors::{ClientError, ReadError, SettingError};
 use sql::cursor::Cursor;
 use sql::ident::name_of;
 use sql::show::Show;
@@ -17,6 +17,9 @@ use sql::{Op, TokenKind};
 impl Read<'_> {
     pub(super) fn show(self, show: &Show) -> Result<Plan, Refusal> {
         self.check_condition()?;
+        if self.traits.writes_user_variables {
+            return Err(SettingError::AssignsInValue.into());
+        }
         if let Some(plan) = local::show(show) {
             return Ok(plan);
         }
@@ -70,11 +73,8 @@ impl Read<'_> {
         c.next();
         c.eat_one(&["SESSION", "LOCAL"]);
         let t = self.traits;
-        let needs_more = t.of_session()
-            || t.last_insert_id
-            || t.named_locks
-            || t.reads_user_variables
-            || t.writes_user_variables;
+        let needs_more =
+            t.of_session() || t.last_insert_id || t.named_locks || t.reads_user_variables;
         c.eat("VARIABLES") && !needs_more
     }
 

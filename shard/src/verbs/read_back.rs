@@ -7,6 +7,7 @@ use wire::column::{ResultColumn, column_type as t};
 
 /// UNSIGNED, in the flags of a column.
 const UNSIGNED: u16 = 32;
+const NO_ROW: &str = "no row of variables";
 
 /// A variable and the literal of its value; user variables begin with @.
 pub type VariableValue = (String, String);
@@ -23,7 +24,8 @@ pub async fn system_variables(
         .iter()
         .map(|n| format!("@@session.{}", quote_name(n)))
         .collect();
-    let (columns, row) = one_row(conn, &list, list.len()).await?;
+    let row = one_row(conn, (&list, ""), list.len()).await?;
+    let (columns, row) = row.ok_or_else(|| conn.broken(NO_ROW))?;
     let values = row.into_iter().zip(&columns);
     let literals = values.map(|(cell, column)| system_literal(cell, column));
     Ok(names.iter().cloned().zip(literals).collect())
@@ -34,15 +36,42 @@ pub async fn user_variables(
     conn: &mut ServerConn,
     names: &[String],
 ) -> Result<Vec<VariableValue>, ShardError> {
+    let read = user_variables_where(conn, names, "").await?;
+    read.ok_or_else(|| conn.broken(NO_ROW))
+}
+
+/// The same; `None` if together they have more than so many bytes.
+pub async fn user_variables_within(
+    conn: &mut ServerConn,
+    names: &[String],
+    bytes_max: usize,
+) -> Result<Option<Vec<VariableValue>>, ShardError> {
+    let length = |n: &String| format!("IFNULL(LENGTH(@{}), 0) + ", quote_name(n));
+    let sum: String = names.iter().map(length).collect();
+    user_variables_where(
+        conn,
+        names,
+        &format!("FROM DUAL WHERE {sum}0 <= {bytes_max}"),
+    )
+    .await
+}
+
+async fn user_variables_where(
+    conn: &mut ServerConn,
+    names: &[String],
+    condition: &str,
+) -> Result<Option<Vec<VariableValue>>, ShardError> {
     if names.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Some(Vec::new()));
     }
     let item = |n: &String| {
         let v = format!("@{}", quote_name(n));
         format!("{v}, HEX({v}), COLLATION({v})")
     };
     let list: Vec<_> = names.iter().map(item).collect();
-    let (columns, row) = one_row(conn, &list, 3 * list.len()).await?;
+    let Some((columns, row)) = one_row(conn, (&list, condition), 3 * list.len()).await? else {
+        return Ok(None);
+    };
     let mut cells = row.into_iter();
     let mut out = Vec::new();
     for (name, column) in names.iter().zip(columns.iter().step_by(3)) {
@@ -51,21 +80,22 @@ pub async fn user_variables(
         let literal = user_literal(value, hex, collation, column);
         out.push((format!("@{name}"), literal));
     }
-    Ok(out)
+    Ok(Some(out))
 }
 
 async fn one_row(
     conn: &mut ServerConn,
-    list: &[String],
+    (list, condition): (&[String], &str),
     width: usize,
-) -> Result<(Vec<ResultColumn>, TextRow), ShardError> {
+) -> Result<Option<(Vec<ResultColumn>, TextRow)>, ShardError> {
     // The session's sql_select_limit may be 0.
-    let sql = format!("SELECT {} LIMIT 1", list.join(", "));
+    let sql = format!("SELECT {} {condition} LIMIT 1", list.join(", "));
     let answer = conn.run(&sql).await?;
     let (columns, rows) = answer.rows().map_err(|e| conn.broken(e))?;
     match rows.into_iter().next() {
-        Some(row) if row.len() == width && columns.len() == row.len() => Ok((columns, row)),
-        _ => Err(conn.broken("no row of variables")),
+        Some(row) if row.len() == width && columns.len() == row.len() => Ok(Some((columns, row))),
+        Some(_) => Err(conn.broken(NO_ROW)),
+        None => Ok(None),
     }
 }
 
@@ -89,7 +119,6 @@ fn is_plain(text: &[u8]) -> bool {
     text.iter().all(plain)
 }
 
-/// Two digits a byte.
 /// Two digits a byte.
 pub fn hex_of(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
@@ -123,7 +152,7 @@ fn user_literal(
     let (Some(value), Some(hex)) = (value, hex) else {
         return nothing_of(column, &collation.unwrap_or_default());
     };
-    let text = || String::from_utf8_lossy(&value).into_owned();
+    let text = || plain_name(&String::from_utf8_lossy(&value));
     match column.kind {
         t::LONGLONG if column.flags & UNSIGNED != 0 => format!("CAST({} AS UNSIGNED)", text()),
         t::DOUBLE | t::FLOAT if value.contains(&b'e') => text(),

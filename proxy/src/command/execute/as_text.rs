@@ -62,7 +62,11 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
     let value = param.value(bound.values).map_err(malformed_execute)?;
     let Some(value) = value else {
         let long = bound.long.iter().find(|(i, _)| usize::from(*i) == n);
-        return Ok(quoted(&long.ok_or_else(missing)?.1, mode));
+        let (_, bytes) = long.ok_or_else(missing)?;
+        return Ok(match param.kind[0] {
+            column_type::TINY_BLOB..=column_type::BLOB => hex(bytes),
+            _ => quoted(bytes, mode),
+        });
     };
     Ok(match value {
         ParamValue::Null => b"NULL".to_vec(),
@@ -70,7 +74,11 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
         ParamValue::UInt(n) => n.to_string().into(),
         // With an exponent it is a double; without one it would be a decimal.
         ParamValue::Double(d) => format!("{d:e}").into(),
-        ParamValue::Decimal(digits) => digits.to_vec(),
+        ParamValue::Decimal(digits) if is_number(digits) => digits.to_vec(),
+        ParamValue::Decimal(_) => {
+            let detail = "a value of type DECIMAL is no number".to_string();
+            return Err(PrepareError::WrongArguments { detail }.into());
+        }
         ParamValue::Bytes(text) => quoted(text, mode),
         ParamValue::Binary(bytes) => hex(bytes),
         ParamValue::DateTime {
@@ -90,6 +98,12 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
             time(bound.values.get(at).unwrap_or_default()).into()
         }
     })
+}
+
+/// A DECIMAL is sent as text, which must not become a part of the statement unless it is a number.
+fn is_number(text: &[u8]) -> bool {
+    let is_of_number = |b: &u8| b.is_ascii_digit() || b"+-.eE".contains(b);
+    text.iter().all(is_of_number) && str::from_utf8(text).is_ok_and(|t| t.parse::<f64>().is_ok())
 }
 
 fn fraction(micros: u32) -> String {
