@@ -51,6 +51,15 @@ area! {
         "texts of the groups are longer than what servers sort by (max_sort_length); repeat the statement, \
          which runs on copies then";
 
+    /// Whether a server cuts such a sum depends on its plan. Rows of other groups were sent already.
+    LongSum = ER_UNKNOWN_ERROR, Aborted, Statement:
+        "a sum over several shards has more than 65 digits; repeat the statement, which runs on copies then";
+
+    /// Sequences, and stored functions that use tables, are on the default shard of their database.
+    OnDefaultShard { object: String, shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{object} is on shard {shard} alone, and this statement runs where its rows are; get the value with \
+         a statement of its own, as in SELECT ... INTO @value";
+
     /// Statements that are passed on unread go to one shard.
     NotOnOneShard { what: &'static str, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{what} is not supported on {table}, which has rows on several shards; use SELECT, INSERT, \

@@ -38,7 +38,8 @@ area! {
     /// No shard knows which ids the others have.
     IdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "UPDATE of {column} of {table} is not supported: its values are unique over the shards because the \
-         proxies give them; delete the row and insert it again without the column";
+         proxies give them; delete the row and insert it again, without the column or through a proxy with \
+         explicit_ids = true in [proxy]";
 
     /// `SET (a, b) = (1, 2)` is no MySQL.
     TupleAssignment = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -54,11 +55,10 @@ area! {
         "a change through the view {view}, whose tables are on several shards, is not supported; change its \
          tables themselves";
 
-    /// Under LOCK TABLES a server refuses tables that were not named. Reads for which rows are
-    /// copied between shards are refused too: they would wait for the session's own locks.
+    /// Under LOCK TABLES a server refuses tables that were not named. So does the proxy for shards on which
+    /// nothing is locked.
     NotLocked = ER_TABLE_NOT_LOCKED, Mistake, No:
-        "A table on several shards was not locked with LOCK TABLES, or is read over connections that do not \
-         have the locks; UNLOCK TABLES first";
+        "A table of this statement was not locked with LOCK TABLES; lock it too, or UNLOCK TABLES first";
 
     /// Every shard applies the write by itself and must come to the same rows.
     ReferenceSources = ER_NOT_SUPPORTED_YET, Unsupported, No:

@@ -9,6 +9,7 @@ pub(crate) mod bound;
 pub(crate) mod call;
 mod commit;
 pub(crate) mod cursor;
+mod default_shard_only;
 mod forward;
 pub(crate) mod gather;
 mod insert;
@@ -33,6 +34,7 @@ mod snapshot;
 mod stage;
 mod stand_in;
 mod state_changed;
+mod stored_functions;
 mod stored_id;
 mod streams;
 pub(crate) mod temporary;
@@ -53,6 +55,7 @@ use crate::worker::Worker;
 use crate::worker::in_use::Using;
 use catalog::{Catalog, ShardId};
 use router::args::ParamRef;
+use router::stored_function::StoredCalls;
 use router::{RouteContext, SessionFacts};
 use sql::Lexed;
 use std::rc::Rc;
@@ -151,18 +154,7 @@ pub(crate) fn plan(
     if let Some(plan) = worker.plans.borrow_mut().get(&lexed.key) {
         return plan;
     }
-    let known = worker.moving();
-    let moving = match known.epoch == catalog.epoch {
-        true => known,
-        false => known.next(catalog).into(),
-    };
-    let plan = CachedPlan::make(
-        client.plan_context(worker, catalog),
-        worker.text_keys.clone(),
-        &moving,
-        text,
-        lexed,
-    );
+    let plan = new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
     // A plan against a catalog that the worker has left behind serves this run alone.
     if plan.is_cacheable && catalog.epoch == worker.epoch() {
         let bytes = plan.bytes(lexed.tokens.len());
@@ -170,6 +162,23 @@ pub(crate) fn plan(
         plans.put(&lexed.key, plan.clone(), bytes);
     }
     plan
+}
+
+/// A plan that the cache has no part in.
+fn new_plan(
+    worker: &Worker,
+    client: &ClientState,
+    catalog: &Catalog,
+    (text, lexed): (&[u8], &Lexed),
+    calls: StoredCalls,
+) -> Rc<CachedPlan> {
+    let known = worker.moving();
+    let moving = match known.epoch == catalog.epoch {
+        true => known,
+        false => known.next(catalog).into(),
+    };
+    let ctx = client.plan_context(worker, catalog);
+    CachedPlan::make((ctx, calls), worker.text_keys.clone(), &moving, text, lexed)
 }
 
 /// The plan of a statement by another catalog, or under other settings, than it was planned by before.

@@ -4,7 +4,8 @@ use crate::eligibility::Eligibility;
 use crate::moving::{Moving, MovingTables};
 use catalog::TableName;
 use router::args::text_keys::TextKeys;
-use router::{Local, Mentions, Plan, PlanContext, Planned, ReadNeeds, adds_amounts_only};
+use router::stored_function::StoredCalls;
+use router::{Local, Mentions, Offset, Plan, PlanContext, Planned, ReadNeeds, adds_amounts_only};
 use sql::counted::counted_as;
 use sql::cursor::Cursor;
 use sql::digest::digest_text;
@@ -84,6 +85,8 @@ pub(crate) struct CachedPlan {
     pub text_keys: Rc<TextKeys>,
     /// What it must know of tables whose rows move or have moved.
     pub moving: Option<Moving>,
+    /// Skips rows that FOUND_ROWS() counts, of which a shard's answer says nothing.
+    pub offset: Option<Offset>,
     /// Whether it may be pipelined.
     pub eligibility: Eligibility,
     /// Its rows turned out to have values that are not merged exactly: they are copied.
@@ -101,13 +104,16 @@ impl std::ops::Deref for CachedPlan {
 impl CachedPlan {
     /// Plans a statement.
     pub(crate) fn make(
-        ctx: PlanContext<'_>,
+        (ctx, calls): (PlanContext<'_>, StoredCalls),
         text_keys: Rc<TextKeys>,
         moving: &MovingTables,
         text: &[u8],
         lexed: &Lexed,
     ) -> Rc<Self> {
-        let planned = Planned::of(ctx, text, lexed);
+        let planned = Planned::with_calls(ctx, text, lexed, calls);
+        let is_asked = planned.traits.calc_found_rows || planned.traits.into_variables;
+        let may_skip = planned.statement == Statement::Query && !is_asked;
+        let offset = Offset::of(text, &lexed.tokens).filter(|_| may_skip);
         let reads = ReadNeeds::of(ctx, text, &lexed.tokens, &planned.statement);
         let digest = digest_text(text, &lexed.tokens);
         let digest = Digest::new(ctx.database.unwrap_or_default(), digest);
@@ -123,6 +129,7 @@ impl CachedPlan {
             moving: moving.concerning(&mentions),
             mentions: Rc::new(mentions),
             reads,
+            offset,
             eligibility: Eligibility::new(reads.unique),
             is_unfit_to_merge: Cell::new(false),
         })

@@ -165,9 +165,10 @@ impl Session {
     /// Status flags of an answer that the proxy makes.
     pub(crate) fn status(&self) -> u16 {
         let settings = &self.client.settings;
+        let is_open = self.branches.in_transaction() && !self.branches.transaction.is_hidden();
         let flags = [
             (settings.autocommit, SERVER_STATUS_AUTOCOMMIT),
-            (self.branches.in_transaction(), SERVER_STATUS_IN_TRANS),
+            (is_open, SERVER_STATUS_IN_TRANS),
             (
                 settings.mode.no_backslash_escapes,
                 SERVER_STATUS_NO_BACKSLASH_ESCAPES,

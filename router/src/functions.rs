@@ -98,6 +98,18 @@ pub struct BuiltIn {
     since: u32,
 }
 
+impl BuiltIn {
+    /// One whose value follows from its arguments.
+    pub(crate) fn of_row() -> Self {
+        Self {
+            kind: RowScope::Row,
+            effects: Effects::default(),
+            keyword: false,
+            since: 0,
+        }
+    }
+}
+
 /// A name's function on MariaDB and on MySQL.
 type Entry = [Option<BuiltIn>; 2];
 

@@ -13,6 +13,7 @@ pub mod functions;
 pub mod lock_holder;
 pub mod mentions;
 pub mod names;
+mod offset;
 pub mod own_triggers;
 pub mod place;
 pub mod plan;
@@ -21,6 +22,7 @@ pub mod reads;
 pub mod routine;
 pub mod sizes;
 pub mod stored_code;
+pub mod stored_function;
 pub mod traits;
 pub mod views;
 pub mod virtual_tables;
@@ -30,6 +32,7 @@ pub use analyze::scope;
 pub use args::{Args, Source};
 pub use cache::PlanCache;
 pub use mentions::Mentions;
+pub use offset::Offset;
 pub use plan::{
     Access, Forward, InsertPlan, List, Local, Operator, Plan, PlanContext, Planned, RouteContext,
     RowIds, SessionFacts, Shards, Target,

@@ -27,10 +27,11 @@ use crate::account_tables;
 use crate::analyze::scope::database_of_proxies;
 use crate::names::{Named, named};
 use crate::privileges::{self, RequiredPrivileges};
+use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
 use crate::{own_triggers, stored_code, virtual_tables};
 use catalog::{Catalog, ShardId, Table, TableName};
-use errors::{NameError, ReadError, SettingError, SqlError};
+use errors::{ErrorClass, NameError, ReadError, SettingError, SqlError};
 use smallvec::SmallVec;
 use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
@@ -129,10 +130,24 @@ pub struct PlanContext<'a> {
 impl Planned {
     /// Reads and plans one statement.
     pub fn of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Self {
+        Self::with_calls(ctx, text, lexed, StoredCalls::Unknown)
+    }
+
+    /// The same where the stored functions that it calls were looked up. Such a plan serves one execution: the
+    /// catalog does not change with them.
+    pub fn with_calls(
+        ctx: PlanContext<'_>,
+        text: &[u8],
+        lexed: &Lexed,
+        calls: StoredCalls,
+    ) -> Self {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
         let names = named(ctx.catalog, ctx.database, text, tokens);
-        let traits = traits_of(ctx, (text, tokens), &statement, &names);
+        let mut traits = traits_of(ctx, (text, tokens), &statement, &names);
+        traits.stored_calls = calls;
+        traits.clock |= calls != StoredCalls::Unknown;
+        traits.non_deterministic |= calls == StoredCalls::OnCopies;
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &names, traits);
         let source = Read {
             ctx,
@@ -148,6 +163,7 @@ impl Planned {
                 Some(own) => Plan::Refuse(Refusal::unknown_database(own)),
                 None => source
                     .plan(&statement)
+                    .or_else(|r| source.refused_until_run(r, &statement))
                     .unwrap_or_else(|r| source.refused(r, &statement)),
             },
         };
@@ -326,6 +342,22 @@ impl Read<'_> {
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
             Statement::BadClause(e) => Err(Refusal::syntax(e)),
             _ => Ok(local::of(statement)),
+        }
+    }
+
+    /// A statement that its stored functions may allow after all can be prepared; each execution decides.
+    fn refused_until_run(self, refusal: Refusal, statement: &Statement) -> Result<Plan, Refusal> {
+        let is_open = self.traits.stored_code && self.traits.stored_calls == StoredCalls::Unknown;
+        if !is_open || refusal.class() != ErrorClass::Unsupported {
+            return Err(refusal);
+        }
+        let traits = Traits {
+            stored_calls: StoredCalls::OnCopies,
+            ..self.traits
+        };
+        match (Read { traits, ..self }).plan(statement) {
+            Ok(Plan::Forward(f)) => Ok(Plan::Forward(f.refused(refusal))),
+            _ => Err(refusal),
         }
     }
 

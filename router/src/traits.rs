@@ -2,6 +2,7 @@
 
 use crate::functions;
 use crate::names::has_column_list;
+use crate::stored_function::StoredCalls;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 
@@ -69,6 +70,8 @@ pub struct Traits {
     pub last_value: bool,
     /// A session value called by its name in quotes, where the proxy does not put it in.
     pub quoted_session_value: bool,
+    /// What is known of the stored functions that it calls.
+    pub stored_calls: StoredCalls,
 }
 
 /// System variables that have the session's value on every shard. Any other may be a server's own: its port,

@@ -3,6 +3,8 @@
 //! `UPDATE_GOLDEN=1 cargo test -p shardwright-router` writes what the planner says now.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod sql_page;
+
 use catalog::definition::Column;
 use catalog::function::{ListPartition, RangePartition, Upper};
 use catalog::*;
@@ -264,6 +266,23 @@ fn plans_are_as_written() {
         }
     }
     assert!(cases > 60, "only {cases} cases found");
+}
+
+#[test]
+fn the_page_on_sql_is_current() {
+    let catalog = shop();
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/examples.txt");
+    let examples = std::fs::read_to_string(examples).unwrap();
+    let now = sql_page::markdown(&examples, |sql| show(&catalog, sql));
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/sql.md");
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(path, &now).unwrap();
+    }
+    let kept = std::fs::read_to_string(path).unwrap_or_default();
+    assert!(
+        kept == now,
+        "docs/sql.md is stale: UPDATE_GOLDEN=1 cargo test -p shardwright-router"
+    );
 }
 
 /// The statements of all golden files, and some whose text is odd.

@@ -433,3 +433,48 @@ async fn changes_of_structure_in_a_session_agree() {
         p.check(15);
     }
 }
+
+#[tokio::test]
+async fn functions_counts_and_locks_over_several_shards_agree() {
+    for name in ["stored_functions", "expressions", "locked_tables"] {
+        let file = format!("{}/tests/compare/{name}.sql", env!("CARGO_MANIFEST_DIR"));
+        let mut p = Pair::new(name).await;
+        p.corpus(&std::fs::read_to_string(file).unwrap()).await;
+        p.check(30);
+    }
+}
+
+#[tokio::test]
+async fn parameters_of_added_columns_and_of_searches_agree() {
+    let mut p = Pair::new("parameters").await;
+    p.corpus(
+        "CREATE TABLE t (id INT PRIMARY KEY, g INT, b TEXT, FULLTEXT (b)) COMMENT 'shard by hash(id)'
+         INSERT INTO t SELECT seq, seq MOD 5, ELT(1 + seq MOD 3, 'apple', 'pear', 'plum') FROM seq_1_to_30",
+    )
+    .await;
+    let numbers = |list: &[i32]| list.iter().map(|n| Value::from(*n)).collect::<Vec<_>>();
+    for (sql, values) in [
+        (
+            "SELECT id, g + ? FROM t WHERE id > ? ORDER BY FIELD(g, ?, ?) DESC, id LIMIT ?, ?",
+            numbers(&[100, 4, 3, 1, 2, 7]),
+        ),
+        (
+            "SELECT g FROM t WHERE id IN (?, ?) AND id = 4 LIMIT ?, ?",
+            numbers(&[4, 5, 0, 1]),
+        ),
+        ("SELECT id FROM t ORDER BY id LIMIT ?", numbers(&[0])),
+        (
+            "SELECT id, RANK() OVER (ORDER BY g) FROM t WHERE id > ? AND MATCH (b) AGAINST (? IN BOOLEAN \
+             MODE) AND g < ? ORDER BY id LIMIT ? OFFSET ?",
+            vec![2.into(), "pear".into(), 4.into(), 3.into(), 2.into()],
+        ),
+    ] {
+        let params = Params::Positional(values);
+        let ours = see(&mut p.ours, sql, true, params.clone(), false).await;
+        let theirs = see(&mut p.theirs, sql, true, params, false).await;
+        assert!(matches!(theirs, Seen::Answer { .. }), "{theirs:?}");
+        assert_eq!(ours.without_chance(), theirs.without_chance(), "{sql}");
+        p.same("SELECT FOUND_ROWS()").await;
+    }
+    p.check(4);
+}

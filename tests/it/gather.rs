@@ -2,8 +2,9 @@
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::configured::{Configured, servers_of, verifiers};
-use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder, WhiteListFsHandler};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// A table with rows 1 to `n` on both shards.
@@ -71,7 +72,8 @@ async fn what_a_statement_may_copy_is_bounded() {
     let servers = servers_of(&cluster, 2);
     let [native, crypt] = verifiers("pw");
     let users = format!(
-        "[[users]]\nname = \"app\"\npassword = [\"{native}\", \"{crypt}\"]\n[pool]\ngather_rows_max = 50\n"
+        "[[users]]\nname = \"app\"\npassword = [\"{native}\", \"{crypt}\"]\n[pool]\ngather_rows_max = 50\n\
+         gather_bytes_max = 2000000\nload_bytes_max = 2000000\n"
     );
     let proxy = Configured::start("gather_bound_proxy", &servers, &users);
     let mut c = connect_as(proxy.port, "app", "pw").await;
@@ -90,9 +92,52 @@ async fn what_a_statement_may_copy_is_bounded() {
         .await
         .unwrap();
     assert_eq!(values, Some(10));
+    bytes_are_bounded(&mut c, &cluster.dir.join("rows.tsv")).await;
     drop(c);
     drop(proxy);
     cluster.stop();
+}
+
+/// For a proxy that copies and loads 2 MB at most.
+async fn bytes_are_bounded(c: &mut Conn, file: &Path) {
+    let make = "CREATE TABLE wide (id INT PRIMARY KEY, b LONGTEXT) SHARD BY HASH (id)";
+    c.query_drop(make).await.unwrap();
+    for id in 1..=6 {
+        let row = format!("INSERT INTO wide VALUES ({id}, REPEAT('x', 500000))");
+        c.query_drop(row).await.unwrap();
+    }
+    let (code, text) = error_of(c, "SELECT COUNT(DISTINCT b, id) FROM wide").await;
+    assert!(code == 3170 && text.contains("gather_bytes_max"), "{text}");
+    let lines = (10..40).map(|id| format!("{id}\t{}\n", "y".repeat(100_000)));
+    std::fs::write(file, lines.collect::<String>()).unwrap();
+    let handler = WhiteListFsHandler::new([file]);
+    let opts = OptsBuilder::from_opts(c.opts().clone()).local_infile_handler(Some(handler));
+    let mut loader = Conn::new(opts).await.unwrap();
+    let load = format!(
+        "LOAD DATA LOCAL INFILE '{}' INTO TABLE bound.wide",
+        file.display()
+    );
+    let (_, text) = error_of(&mut loader, &load).await;
+    assert!(text.contains("load_bytes_max"), "{text}");
+    let rows = c
+        .query_first("SELECT COUNT(DISTINCT id, 1) FROM wide")
+        .await;
+    assert_eq!(rows.unwrap(), Some(6));
+}
+
+/// Waits until a shard runs so many statements with this text in them.
+pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
+    let running = format!(
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%{like}%' AND ID <> \
+         CONNECTION_ID()"
+    );
+    for _ in 0..3000 {
+        if shard.query_first(&running).await.unwrap() == Some(count) {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    panic!("never {count} statements with {like}");
 }
 
 #[tokio::test]
@@ -154,7 +199,17 @@ async fn a_shard_that_is_gone_gives_an_error_and_no_short_result() {
     c.query_drop("USE gone").await.unwrap();
     fill(&mut c, 50).await;
     assert_eq!(count(&mut c).await, 50);
-    cluster.kill_shard("s2");
+    // One shard has sent its rows, and the other is about to.
+    let port = servers_of(&cluster, 2)[1].port;
+    let (mut locker, mut shard) = (connect(port).await, connect(port).await);
+    locker.query_drop("LOCK TABLES gone.t WRITE").await.unwrap();
+    let dies = async {
+        wait_for_statements(&mut shard, "FROM `gone`.`t`", 1).await;
+        cluster.kill_shard("s2");
+    };
+    let copied = error_of(&mut c, "SELECT COUNT(DISTINCT id, v) FROM t");
+    let ((_, text), ()) = tokio::join!(copied, dies);
+    assert!(text.contains("s2"), "{text}");
     for _ in 0..5 {
         let read: Result<Option<u32>, _> = c.query_first("SELECT COUNT(*) FROM t").await;
         match read {

@@ -7,6 +7,7 @@ use mysql_async::prelude::Queryable;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
@@ -189,6 +190,25 @@ async fn a_read_only_transaction_writes_nowhere_and_ddl_commits_everywhere() {
 
 /// The total of accounts on two shards, between which others transfer, as transactions of one kind see it.
 async fn totals(begin: &str, settings: &[&str]) -> Vec<i64> {
+    let one_by_one = async |reader: &mut Conn, _| {
+        run(reader, &[begin]).await;
+        let mut total = 0;
+        for id in 1..=20 {
+            let sql = format!("SELECT balance FROM bank WHERE id = {id}");
+            total += reader.query_first::<i64, _>(sql).await.unwrap().unwrap();
+        }
+        run(reader, &["COMMIT"]).await;
+        total
+    };
+    beside_transfers(settings, 60, one_by_one).await
+}
+
+/// What `total` reads in each of so many rounds while others transfer.
+async fn beside_transfers(
+    settings: &[&str],
+    rounds: usize,
+    total: impl AsyncFn(&mut Conn, usize) -> i64,
+) -> Vec<i64> {
     let (mut reader, db) = database().await;
     let sharded = "CREATE TABLE bank (id INT PRIMARY KEY, balance BIGINT) SHARD BY HASH (id)";
     let rows: Vec<_> = (1..=20).map(|id| format!("({id}, 100)")).collect();
@@ -217,15 +237,8 @@ async fn totals(begin: &str, settings: &[&str]) -> Vec<i64> {
     });
     let transfers: Vec<_> = transfers.collect();
     let mut seen = Vec::new();
-    for _ in 0..60 {
-        run(&mut reader, &[begin]).await;
-        let mut total = 0;
-        for id in 1..=20 {
-            let sql = format!("SELECT balance FROM bank WHERE id = {id}");
-            total += reader.query_first::<i64, _>(sql).await.unwrap().unwrap();
-        }
-        run(&mut reader, &["COMMIT"]).await;
-        seen.push(total);
+    for round in 0..rounds {
+        seen.push(total(&mut reader, round).await);
     }
     stop.store(true, Ordering::Relaxed);
     let mut done = 0;
@@ -247,6 +260,29 @@ async fn a_consistent_snapshot_is_one_moment_of_all_shards() {
     assert_eq!(totals("DO 1", &without).await, [2000; 60]);
     // Without it there is something to see, or the test shows nothing.
     assert_ne!(totals("BEGIN", &[]).await, [2000; 60]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consistent_read_under_autocommit_is_one_moment_of_all_shards() {
+    // Scatter, merge, aggregates that one shard finishes, and copies.
+    let reads = [
+        "SELECT balance FROM bank",
+        "SELECT SUM(balance) FROM bank",
+        "SELECT COALESCE(SUM(balance), 0) FROM bank",
+        "SELECT SUM(balance) OVER () FROM bank LIMIT 1",
+    ];
+    let in_one = async |reader: &mut Conn, round: usize| {
+        let parts: Vec<i64> = reader.query(reads[round % reads.len()]).await.unwrap();
+        let status = reader.last_ok_packet().unwrap().status_flags().bits();
+        let of_transaction = SERVER_STATUS_IN_TRANS | SERVER_STATUS_IN_TRANS_READONLY;
+        assert_eq!(status & of_transaction, 0, "round {round}");
+        parts.iter().sum()
+    };
+    let settings = [
+        "SET shardwright_consistent_read = ON",
+        "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+    ];
+    assert_eq!(beside_transfers(&settings, 200, in_one).await, [2000; 200]);
 }
 
 /// What SET TRANSACTION says is for the session's next transaction, whichever connection that gets.

@@ -72,6 +72,7 @@ mod session_state;
 mod sessions;
 mod shardctl;
 mod sizes;
+mod stored_functions;
 mod telling;
 mod transactions;
 mod triggers;

@@ -1,9 +1,12 @@
 //! Streams of several shards that are merged: interruptible, never short, and nothing stays behind.
 
 use crate::cluster::{Cluster, connect, database, error_of, shared};
+use crate::configured::servers_of;
+use crate::gather::wait_for_statements;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
+use tokio::net::{TcpListener, TcpStream};
 
 /// A table with rows 1 to `n` on both shards.
 async fn fill(c: &mut Conn, n: u32) {
@@ -222,4 +225,35 @@ async fn groups_of_long_texts_run_on_copies_from_the_second_time_on() {
     let rows: Vec<(String, u32)> = c.query(groups).await.unwrap();
     assert_eq!(rows.len(), 2001);
     assert!(rows.iter().any(|(_, count)| *count == 9));
+}
+
+#[tokio::test]
+async fn a_client_that_leaves_ends_the_parts_on_all_shards() {
+    let (mut c, db) = database().await;
+    fill(&mut c, 20).await;
+    // A driver would say goodbye first: its connection is cut.
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let line = tokio::spawn(async move {
+        let (mut client, _) = listener.accept().await.unwrap();
+        let mut proxy = TcpStream::connect(("127.0.0.1", shared().port))
+            .await
+            .unwrap();
+        tokio::io::copy_bidirectional(&mut client, &mut proxy).await
+    });
+    let mut leaves = connect(port).await;
+    let slow = format!("SELECT id, SLEEP(600) AS left_by_client FROM {db}.t ORDER BY id");
+    assert_eq!(plan_of(&mut c, &slow).await, "merge");
+    let read = tokio::spawn(async move { leaves.query_drop(slow).await });
+    let mut shards = Vec::new();
+    for server in servers_of(shared(), 2) {
+        let mut shard = connect(server.port).await;
+        wait_for_statements(&mut shard, "left_by_client", 1).await;
+        shards.push(shard);
+    }
+    line.abort();
+    assert!(read.await.unwrap().is_err());
+    for shard in &mut shards {
+        wait_for_statements(shard, "left_by_client", 0).await;
+    }
 }

@@ -355,7 +355,8 @@ async fn a_function_without_tables_is_on_every_shard() {
         let sql = format!("SELECT f(id) FROM t WHERE id = {id}");
         assert_eq!(c.query_first::<u8, _>(sql).await.unwrap(), Some(id + 1));
     }
-    assert_eq!(error_of(&mut c, "SELECT SUM(f(id)) FROM t").await.0, 1235);
+    let sum = c.query_first::<u8, _>("SELECT SUM(f(id)) FROM t").await;
+    assert_eq!(sum.unwrap(), Some(27));
     // Whatever a shard has of that name is not what was asked for.
     run(
         &mut shards().await[1],

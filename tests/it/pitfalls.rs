@@ -208,6 +208,12 @@ async fn locked_tables_stay_locked() {
     c.query_drop("LOCK TABLES one WRITE").await.unwrap();
     let (code, text) = error_of(&mut c, "INSERT INTO t VALUES (1), (2), (3), (4), (5), (6)").await;
     assert_eq!(code, 1100, "{text}");
+    assert_eq!(
+        error_of(&mut c, "SELECT RANK() OVER (ORDER BY id) FROM t")
+            .await
+            .0,
+        1100
+    );
     c.query_drop("INSERT INTO one VALUES (1)").await.unwrap();
     c.query_drop("UNLOCK TABLES").await.unwrap();
     c.query_drop("INSERT INTO t VALUES (1), (2), (3), (4), (5), (6)")

@@ -1,8 +1,9 @@
 //! The compare suite: whole schemas with their reads, on proxies over different numbers of shards and on one
 //! plain server. Answers agree in everything that a client sees, or the proxy refuses; refusals are counted.
 //!
-//! An ordinary run takes two shards and a part of the statements that templates make; `make compare` runs all
-//! of them. SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA] chooses, e.g. `4:tpch`, and then all statements run.
+//! An ordinary run takes two shards (TPC-H and TPC-C four too) and a part of the statements that templates
+//! make; `make compare` runs all of them.
+//! SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA] chooses, e.g. `4:tpch`, and then all statements run.
 
 pub mod script;
 
@@ -173,11 +174,35 @@ impl Both {
         }
     }
 
-    /// The reads of every script.
-    async fn all(mut self, shards: usize, of_each: usize, only: Option<&str>) {
+    /// The edits of a script, as text and prepared by turns: none may fail, and all tables agree afterwards.
+    async fn edit(&mut self, script: &Script, tally: &mut Tally) {
+        if script.edits.is_empty() {
+            return;
+        }
+        let tables: Vec<String> = self.theirs.query(TABLES).await.unwrap();
+        let rows: Vec<String> = tables
+            .iter()
+            .map(|t| format!("SELECT * FROM {t}"))
+            .collect();
+        for (n, sql) in script.edits.iter().chain(&rows).enumerate() {
+            let (prepared, is_sorted) = (n % 2 == 1 && sql.contains(' '), !script::has_order(sql));
+            let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, is_sorted).await;
+            let ours = see(&mut self.ours, sql, prepared, Params::Empty, is_sorted).await;
+            tally.statements.insert(sql.clone());
+            tally.compared += 1;
+            if matches!(theirs, Seen::Error(..)) || !self.agree(&ours, &theirs) {
+                tally
+                    .different
+                    .push(format!("{sql}\n  ours:   {ours:?}\n  theirs: {theirs:?}"));
+            }
+        }
+    }
+
+    /// The reads and edits of these scripts; of all, if none is named.
+    async fn all(mut self, shards: usize, of_each: usize, only: &[&str]) {
         let mut tally = Tally::default();
         for script in Script::all(shards) {
-            if only.is_some_and(|name| name != script.name) {
+            if !only.is_empty() && !only.contains(&script.name.as_str()) {
                 continue;
             }
             self.fill(&script, shards).await;
@@ -188,6 +213,7 @@ impl Both {
                     }
                 }
             }
+            self.edit(&script, &mut tally).await;
         }
         tally.check(match self.on_mysql {
             true => REFUSED_AT_MOST_ONE_IN / 2,
@@ -205,10 +231,10 @@ pub async fn on_mysql(ours: Conn, theirs: Conn) {
         theirs,
         on_mysql,
     };
-    both.all(2, OF_EACH_TEMPLATE, None).await;
+    both.all(2, OF_EACH_TEMPLATE, &[]).await;
 }
 
-async fn compare(shards: usize, of_each: usize, only: Option<&str>) {
+async fn compare(shards: usize, of_each: usize, only: &[&str]) {
     let cluster = Cluster::start(&format!("schemas_{shards}"), shards as u16, &[]);
     let both = Both {
         ours: connect(cluster.port).await,
@@ -222,11 +248,19 @@ async fn compare(shards: usize, of_each: usize, only: Option<&str>) {
 #[tokio::test]
 async fn reads_of_whole_schemas_agree() {
     let Ok(chosen) = std::env::var("SHARDWRIGHT_COMPARE") else {
-        return compare(2, OF_EACH_TEMPLATE, None).await;
+        return compare(2, OF_EACH_TEMPLATE, &[]).await;
     };
     let (shards, schema) = match chosen.split_once(':') {
         Some((shards, schema)) => (shards, Some(schema)),
         None => (chosen.as_str(), None),
     };
-    compare(shards.parse().unwrap(), usize::MAX, schema).await;
+    compare(shards.parse().unwrap(), usize::MAX, schema.as_slice()).await;
+}
+
+#[tokio::test]
+async fn tpch_and_tpcc_agree_over_four_shards() {
+    // What is chosen runs by itself.
+    if std::env::var_os("SHARDWRIGHT_COMPARE").is_none() {
+        compare(4, OF_EACH_TEMPLATE, &["tpch", "tpcc"]).await;
+    }
 }

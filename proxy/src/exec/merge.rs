@@ -23,7 +23,7 @@ use crate::session::outcome::Path;
 use crate::session::{Outcome, Session, Stop};
 use crate::worker::lock_waits;
 use catalog::ShardId;
-use errors::{ReadError, TransactionError};
+use errors::TransactionError;
 use router::plan::insert::Param;
 use router::plan::merge::MergeRoute;
 use shard::{RowStream, ServerConn, StreamEnd};
@@ -65,9 +65,10 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
     let mut streams = send(s, route, run).await?;
     let watch = s.watch_lock_waits();
     let (status, mark) = (s.status() | run.more, s.io.mark());
-    let mut merge = Merge::of(s, &mut streams, status);
+    let mut merge = Merge::of(s, &mut streams, status, run.plan.traits.calc_found_rows);
     let merged = merge.run(route, run.format()).await;
     let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
+    let found_rows = merge.found_rows();
     let stopped = stop::stop(s, &mut streams).await;
     let gave_way = lock_waits::gave_way(watch).await;
     match merged {
@@ -84,10 +85,9 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         }
         Ok(writer) => {
             stopped?;
-            let rows = writer.rows;
-            let (end, outcome) = learn(s, &streams, rows).await?;
+            let (end, outcome) = learn(s, &streams, (writer.rows, found_rows)).await?;
             skip_locked::release(s, &unused.unwrap_or_default()).await?;
-            let status = status | (end.status & SERVER_STATUS_IN_TRANS);
+            let status = status | (s.status() & SERVER_STATUS_IN_TRANS);
             s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
             Ok(Merged::Done(Box::new(outcome)))
         }
@@ -96,12 +96,12 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
             Ok(Merged::Unfit)
         }
         // Rows are out, and others may belong to them.
-        Err(End::Cut) if is_flushed => {
+        Err(End::Cut(error)) if is_flushed => {
             stopped?;
             note_long_groups(s, run);
-            Err(ReadError::SortedInPart.into())
+            Err(error.into())
         }
-        Err(End::Unfit | End::Cut) => {
+        Err(End::Unfit | End::Cut(_)) => {
             stopped?;
             s.io.rewind(mark);
             Ok(Merged::Unfit)
@@ -153,11 +153,16 @@ async fn send(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<Strea
 }
 
 /// What the session learns from the ends of the answers.
-async fn learn(s: &mut Session, streams: &Streams, rows: u64) -> Result<(RowsEnd, Outcome), Stop> {
+async fn learn(
+    s: &mut Session,
+    streams: &Streams,
+    (sent, found): (u64, u64),
+) -> Result<(RowsEnd, Outcome), Stop> {
     let mut outcome = Outcome {
         path: Path::Several,
         row_count: Some(-1),
-        found_rows: Some(rows),
+        found_rows: Some(found),
+        rows_sent: Some(sent),
         ..Default::default()
     };
     let mut all = RowsEnd::default();
@@ -170,7 +175,6 @@ async fn learn(s: &mut Session, streams: &Streams, rows: u64) -> Result<(RowsEnd
             continue;
         };
         all.warnings = all.warnings.saturating_add(end.warnings);
-        all.status |= end.status;
         let branch = s.branches.held(shard)?;
         branch.open = end.status & SERVER_STATUS_IN_TRANS != 0;
         if end.warnings > 0 {

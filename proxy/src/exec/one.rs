@@ -18,7 +18,10 @@ use router::{Plan, Traits};
 use shard::ShardError;
 use shard::conn::ServerAnswer;
 use std::time::Instant;
-use wire::caps::{CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS};
+use wire::caps::{
+    CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS,
+    SERVER_STATUS_IN_TRANS_READONLY,
+};
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 
@@ -295,6 +298,9 @@ pub(crate) async fn relay_on(
     let others = s.branches.others_open(shard);
     if others {
         options.status_set |= SERVER_STATUS_IN_TRANS;
+    }
+    if s.branches.transaction.is_hidden() {
+        options.status_cleared = SERVER_STATUS_IN_TRANS | SERVER_STATUS_IN_TRANS_READONLY;
     }
     // Who has sent parts to several shards watches over them together.
     let watch = match options.deadlock {

@@ -3,8 +3,8 @@
 use super::admission::admitted;
 use super::forward::forward;
 use super::{
-    Run, account_tables, beside_temporary, insert, plan, session_values, temporary, transaction,
-    virtual_tables,
+    Run, account_tables, beside_temporary, default_shard_only, insert, plan, session_values,
+    stored_functions, temporary, transaction, virtual_tables,
 };
 use crate::session::statements::ClientStatement;
 use crate::session::{Done, Session, Stop};
@@ -28,8 +28,32 @@ pub(crate) async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
             Box::pin(transaction::begin_consistently(s, run)).await?;
         }
     }
+    let traits = run.plan.traits;
+    // Sequences are among what differs from shard to shard.
+    match (traits.stored_code || traits.non_deterministic) && !run.plan.tables.is_empty() {
+        true => Box::pin(with_stored_objects(s, run)).await,
+        false => by_plan(s, run).await,
+    }
+}
+
+/// A statement that may use stored functions or sequences, which the catalog does not know.
+async fn with_stored_objects(s: &mut Session, run: Run<'_>) -> Done {
+    let better = stored_functions::plan(s, run).await?;
+    let plan = better.as_deref().unwrap_or(run.plan);
+    let mark = s.io.mark();
+    let done = by_plan(s, Run { plan, ..run }).await;
+    default_shard_only::explain(s, done, mark, run).await
+}
+
+async fn by_plan(s: &mut Session, run: Run<'_>) -> Done {
     match &run.plan.plan {
-        Plan::Forward(f) => forward(s, f, run).await,
+        Plan::Forward(f) => {
+            let mut done = forward(s, f, run).await;
+            if let (Some(offset), Ok(outcome)) = (run.plan.offset, &mut done) {
+                outcome.count_skipped(offset.rows(&run.route_context(s).args).unwrap_or(0));
+            }
+            done
+        }
         Plan::Insert(_) if run.plan.traits.of_session() => {
             Box::pin(with_session_values(s, run)).await
         }

@@ -7,7 +7,8 @@ use crate::session::{Session, Stop};
 use catalog::Catalog;
 use errors::TransactionError;
 use peers::call::{HoldCommits, ReleaseCommits};
-use shard::ShardError;
+use router::{Access, Forward};
+use shard::{Begin, NextTransaction, ShardError};
 use std::time::{Duration, Instant};
 use txn::{Gid, Xid};
 
@@ -38,6 +39,40 @@ pub(super) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
         s.branches.rollback_all().await;
     }
     opened
+}
+
+/// Opens a transaction for a read of several shards under autocommit, so that it sees one moment of them;
+/// false if the statement needs none. The caller ends it.
+pub(super) async fn open_for_read(
+    s: &mut Session,
+    f: &Forward,
+    run: Run<'_>,
+) -> Result<bool, Stop> {
+    let reads = matches!(f.access, Access::Read | Access::LockingRead);
+    // Others commit nothing to tables that the session has locked.
+    let is_locked = s.branches.locked().next().is_some();
+    if !reads || is_locked || !s.client.settings.autocommit || s.branches.in_transaction() {
+        return Ok(false);
+    }
+    // Locks that all shards keep until the end give one moment too, and no snapshot would be read.
+    let snapshot = f.access == Access::Read;
+    let begin = Begin {
+        snapshot,
+        read_only: snapshot.then_some(true),
+    };
+    s.branches.transaction = Transaction::Open(Open {
+        is_hidden: true,
+        ..Open::by(begin)
+    });
+    if snapshot {
+        // The only level under which a snapshot holds.
+        s.branches.next = Some(NextTransaction {
+            isolation: Some("REPEATABLE READ".to_string()),
+            read_only: None,
+        });
+        Box::pin(open(s, run)).await?;
+    }
+    Ok(true)
 }
 
 async fn on_all(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {
@@ -93,10 +128,14 @@ async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, St
     // Each proxy has held from after that moment on.
     let was_held = began.elapsed() < time;
     if !was_held || any_committed(s, run.catalog, &left).await {
-        let begin = s.branches.transaction.open().map(|open| open.begin);
+        let again = s.branches.transaction.open().map(|open| Open {
+            is_hidden: open.is_hidden,
+            ..Open::by(open.begin)
+        });
+        let next = s.branches.next.clone();
         s.branches.rollback_all().await;
-        let again = begin.map(|begin| Transaction::Open(Open::by(begin)));
-        s.branches.transaction = again.unwrap_or_default();
+        s.branches.transaction = again.map(Transaction::Open).unwrap_or_default();
+        s.branches.next = next;
         return match was_held {
             true => torn(),
             false => Ok(Err("the shards took long to begin".to_string())),

@@ -3,7 +3,7 @@
 
 use super::merge::Merged;
 use super::write::Write;
-use super::{Run, any_shard, gather, merge, one, partial, scatter, stage, write};
+use super::{Run, any_shard, gather, merge, one, partial, scatter, snapshot, stage, write};
 use crate::session::{Done, Outcome, Session};
 use errors::AvailabilityError;
 use router::{Forward, Operator};
@@ -13,8 +13,14 @@ use std::time::{Duration, Instant};
 
 /// Runs an operator that has several shards.
 pub(super) async fn run(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
+    let is_cut =
+        s.client.transactions.consistent_read && snapshot::open_for_read(s, f, run).await?;
     let (done, worked) = timed(of_several(s, f, operator, run)).await;
     s.branches.merged += worked;
+    if is_cut {
+        // It has changed nothing, and an error of COMMIT could not follow its rows.
+        s.branches.rollback_all().await;
+    }
     done
 }
 

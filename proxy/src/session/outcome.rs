@@ -79,6 +79,15 @@ impl Outcome {
         }
     }
 
+    /// Adds the rows that an offset skipped to FOUND_ROWS(), unless they are counted. How many they were is
+    /// known only if a row came behind them.
+    pub(crate) fn count_skipped(&mut self, offset: u64) {
+        if let (None, Some(sent @ 1..)) = (self.rows_sent, self.found_rows) {
+            self.rows_sent = Some(sent);
+            self.found_rows = Some(sent.saturating_add(offset));
+        }
+    }
+
     /// A statement that leaves ROW_COUNT() and the warnings as they are.
     pub(crate) fn quiet() -> Self {
         Self::default()

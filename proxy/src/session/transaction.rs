@@ -14,6 +14,8 @@ pub(crate) struct Open {
     pub gid: Option<Gid>,
     /// How it commits, once it uses a second shard.
     pub mode: Option<TransactionMode>,
+    /// The proxy opened it for one read under autocommit: the client does not see it.
+    pub is_hidden: bool,
 }
 
 impl Open {
@@ -24,6 +26,7 @@ impl Open {
             savepoints: Vec::new(),
             gid: None,
             mode: None,
+            is_hidden: false,
         }
     }
 }
@@ -57,6 +60,11 @@ impl Transaction {
             Transaction::Open(open) => Some(open),
             _ => None,
         }
+    }
+
+    /// True for one that the proxy opened for a read under autocommit.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.open().is_some_and(|o| o.is_hidden)
     }
 
     /// Its name over several shards.

@@ -83,6 +83,13 @@ impl Call {
         }
     }
 
+    /// For a statement whose stored functions are known to look at their arguments alone.
+    pub(crate) fn take_for_function_of_row(&mut self) {
+        if !self.is_full_text() {
+            self.function.get_or_insert(functions::BuiltIn::of_row());
+        }
+    }
+
     /// True for `full_text`.
     pub fn is_full_text(&self) -> bool {
         self.function.is_none() && self.name == "MATCH"

@@ -18,6 +18,10 @@ pub enum Comparison {
     Text(String),
     /// Bytes.
     Bytes,
+    /// A number or a time that is computed for ORDER BY: as it comes, if its type shows all its digits.
+    Computed,
+    /// DATE_FORMAT by the text at this token: as bytes, if that gives digits in fixed places.
+    Formatted(u32),
 }
 
 impl Comparison {
@@ -25,7 +29,7 @@ impl Comparison {
     /// that is the expression itself.
     pub fn selected(&self, of: &str) -> Option<String> {
         match self {
-            Self::Value | Self::Bytes => None,
+            Self::Value | Self::Bytes | Self::Computed | Self::Formatted(_) => None,
             Self::Float => Some(format!("({of}) + 0e0")),
             Self::Number => Some(format!("({of}) + 0")),
             Self::Timestamp => Some(format!("UNIX_TIMESTAMP({of})")),

@@ -8,7 +8,7 @@ use crate::traits::Traits;
 use catalog::Placement;
 use catalog::SameName;
 use errors::{Obstacle, WriteError};
-use sqlparser::ast::{Assignment, AssignmentTarget, Delete, FromTable, Update};
+use sqlparser::ast::{Assignment, AssignmentTarget, Delete, Expr, FromTable, Ident, Update};
 
 /// The name of an assigned column.
 fn assigned(assignment: &Assignment) -> Option<String> {
@@ -16,6 +16,29 @@ fn assigned(assignment: &Assignment) -> Option<String> {
         return None;
     };
     Some(parts(name)?.last()?.value.clone())
+}
+
+/// True for `id = id`, which mappers write when they set every column.
+fn changes_nothing(assignment: &Assignment) -> bool {
+    let AssignmentTarget::ColumnName(name) = &assignment.target else {
+        return false;
+    };
+    let value = match &assignment.value {
+        Expr::Identifier(name) => std::slice::from_ref(name),
+        Expr::CompoundIdentifier(parts) => parts,
+        _ => return false,
+    };
+    // A column can be called `default` or `@a`, which mean something else without quotes.
+    let is_word = |i: &Ident| {
+        i.quote_style.is_none() && (i.value.is_name("DEFAULT") || i.value.starts_with('@'))
+    };
+    let target = parts(name).unwrap_or_default();
+    // A name with fewer parts means the same column, or is ambiguous to the server.
+    let mut pairs = target.iter().rev().zip(value.iter().rev());
+    let is_named = pairs
+        .next()
+        .is_some_and(|(a, b)| a.value.is_name(&b.value) && !is_word(b));
+    is_named && pairs.all(|(a, b)| a.value == b.value)
 }
 
 /// True for an UPDATE that may change a sharding key, so that rows may have to move.
@@ -27,13 +50,13 @@ pub fn updates_key(a: &Analysis<'_>) -> bool {
         let mut instances = a.instances.iter().filter(|i| i.depth == 0);
         instances.any(|i| i.sharding().is_some_and(|s| s.key_index(column).is_some()))
     };
-    let mut columns = u.assignments.iter().filter_map(assigned);
-    columns.any(|c| is_key(&c))
+    let changes = u.assignments.iter().filter(|a| !changes_nothing(a));
+    changes.filter_map(assigned).any(|c| is_key(&c))
 }
 
 /// Checks an UPDATE; notes what keeps it on one shard.
 pub fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
-    for assignment in &u.assignments {
+    for assignment in u.assignments.iter().filter(|a| !changes_nothing(a)) {
         let column = assigned(assignment).ok_or(WriteError::TupleAssignment)?;
         for i in a.sharded() {
             let Some(table) = a.instances[i].table() else {

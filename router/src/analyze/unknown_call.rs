@@ -223,6 +223,12 @@ pub fn unknown_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<Str
     name_of(text, tokens[at])
 }
 
+/// Where MATCH, AGAINST and the like stand: they only look like calls, and need the real table.
+pub fn needs_table(text: &[u8], tokens: &[Token], flavor: Flavor) -> impl Iterator<Item = usize> {
+    let functions: Vec<usize> = stored_calls(text, tokens, flavor).collect();
+    find(text, tokens, flavor, &[]).filter(move |at| !functions.contains(at))
+}
+
 fn find(
     text: &[u8],
     tokens: &[Token],

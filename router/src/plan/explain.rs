@@ -137,6 +137,10 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
         put(out, "access", access(f.access));
         tables(cx.catalog, &f.tables, out);
         put_error(out, r);
+        if f.traits.stored_code {
+            let allowed = "the stored functions that it calls use their arguments alone";
+            put(out, "unless", allowed);
+        }
     }
     if let Ok(operator) = &operator {
         let (kind, shards) = match operator {

@@ -113,8 +113,8 @@ pub struct Nevers(Vec<Never>);
 
 impl Nevers {
     /// Those of a statement; `None` if there are none.
-    pub(super) fn of(a: &Analysis<'_>) -> Option<Box<Self>> {
-        let all = Never::of(a);
+    pub(super) fn of(a: &Analysis<'_>, traits: Traits) -> Option<Box<Self>> {
+        let all = Never::of(a, traits);
         (!all.is_empty()).then(|| Box::new(Self(all)))
     }
 
@@ -180,8 +180,17 @@ pub struct SessionFacts {
 impl Forward {
     /// A read that runs on copies whatever its values are.
     pub(super) fn gathered(self, gather: Gather) -> Self {
+        self.on_copies(Ok(gather))
+    }
+
+    /// A statement whose every execution is refused.
+    pub(super) fn refused(self, refusal: Refusal) -> Self {
+        self.on_copies(Err(refusal))
+    }
+
+    fn on_copies(self, gather: Result<Gather, Refusal>) -> Self {
         let together = Together {
-            gather: Ok(gather),
+            gather,
             merge: None,
             partial: None,
             staged: None,
@@ -295,8 +304,6 @@ impl Forward {
         let staged = self.together.as_ref().and_then(|t| t.staged.as_ref());
         match self.together.as_ref().map(|t| &t.gather) {
             Some(Ok(_)) if cx.session.cursor && staged.is_none() => Err(ReadError::Cursor.into()),
-            // The rows are read over other connections, which would wait for the session's own locks.
-            Some(Ok(_)) if cx.session.locked_tables => Err(WriteError::NotLocked.into()),
             Some(Ok(gather)) => {
                 let copies = gather.route(cx)?;
                 Ok(match staged.cloned() {

@@ -6,16 +6,18 @@ pub mod key_set;
 mod locking;
 pub mod opened_once;
 pub mod schedule;
+pub mod searches;
 mod used;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, Meaning, NamedColumn, Piece};
 use crate::analyze::scope::is_system_schema;
-use crate::analyze::unknown_call::unknown_call;
+use crate::analyze::unknown_call::stored_call;
 use crate::names::named;
 use crate::plan::forward::{RouteContext, Shards};
 use crate::plan::{Keyed, PlanContext, Read};
+use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
 use crate::views::{self, Needed};
 use as_bytes::AsBytes;
@@ -24,6 +26,7 @@ use errors::ReadError;
 use fetch::{TableFetch, Uses};
 use opened_once::opened_once;
 use schedule::TableRead;
+use searches::Searches;
 use sql::ident::name_of;
 use sql::splice::excerpt;
 use sql::{Lexed, Op, TokenKind, TokenRange};
@@ -43,6 +46,8 @@ pub struct Gather {
     pub why: String,
     /// The shard that it must run on, if not any will do.
     pub place: Option<ShardId>,
+    /// Its full-text searches.
+    pub searches: Searches,
 }
 
 /// A table to be copied.
@@ -139,6 +144,8 @@ pub struct GatherRoute {
     pub scratch: ShardId,
     /// Each table.
     pub tables: Vec<Copied>,
+    /// Conditions that the shards judge, and copies cannot.
+    pub searches: Searches,
 }
 
 impl PartialEq for GatherTable {
@@ -211,7 +218,16 @@ impl Gather {
         let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
         let scratch = all.iter().rev().max_by_key(|s| count(s)).copied();
         let scratch = self.place.or(scratch).unwrap_or(any);
-        Ok(GatherRoute { scratch, tables })
+        if !self.searches.can_be_sent(&cx.args) {
+            let (why, block) = (self.why.clone(), searches::NOT_SENT.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        let searches = self.searches.clone();
+        Ok(GatherRoute {
+            scratch,
+            tables,
+            searches,
+        })
     }
 }
 
@@ -309,30 +325,14 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        let traits = self.traits;
-        let names = self.names;
-        let block = if traits.writes_user_variables {
-            Some("it assigns user variables")
-        } else if traits.named_locks {
-            Some("it asks for a named lock")
-        } else if self.uses_sequences() {
-            Some("it uses a sequence, of which every shard may have its own")
-        } else if traits.into_file {
-            Some("it writes a file")
-        } else if names.information_schema || self.names_system_schema() {
-            Some("it also asks the server's own schemas")
-        } else {
-            None
+        let (traits, names) = (self.traits, self.names);
+        let searches = match self
+            .needs_real_tables()
+            .map_or_else(|| self.searches(analysis), Err)
+        {
+            Ok(searches) => searches,
+            Err(block) => return Err(ReadError::CannotGather { why, block }.into()),
         };
-        let unknown = || {
-            let called = unknown_call(self.text, self.tokens, self.ctx.flavor)?;
-            Some(format!(
-                "it calls {called}, which may read tables that are not copied"
-            ))
-        };
-        if let Some(block) = block.map(str::to_string).or_else(unknown) {
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
         let columns = self.used_names();
         // UPDATE IGNORE leaves a row as it is if another is in its way, which must be there for that.
         let has = |word| {
@@ -342,8 +342,10 @@ impl Read<'_> {
                 .any(|t| is_word(self.text, *t, word))
         };
         let ignores = has(b"UPDATE") && has(b"IGNORE");
+        // A stored function may be an aggregate, which looks at rows without partners too.
+        let may_combine = traits.stored_calls == StoredCalls::OnCopies;
         let links = analysis
-            .filter(|_| !ignores)
+            .filter(|_| !ignores && !may_combine)
             .map(Analysis::links)
             .unwrap_or_default();
         let beyond_limit = traits.calc_found_rows || ignores;
@@ -361,7 +363,33 @@ impl Read<'_> {
             tables,
             why,
             place: None,
+            searches,
         })
+    }
+
+    /// What of the statement would read past the copies, or leave something behind where they are.
+    fn needs_real_tables(self) -> Option<String> {
+        let traits = self.traits;
+        let block = if traits.writes_user_variables {
+            "it assigns user variables"
+        } else if traits.named_locks {
+            "it asks for a named lock"
+        } else if self.uses_sequences() {
+            "it uses a sequence, of which every shard may have its own"
+        } else if traits.into_file {
+            "it writes a file"
+        } else if self.names.information_schema || self.names_system_schema() {
+            "it also asks the server's own schemas"
+        } else if traits.stored_calls == StoredCalls::Unknown {
+            let called = stored_call(self.text, self.tokens, self.ctx.flavor)?;
+            return Some(format!(
+                "it calls {called}, and functions that are not built in must be stored on every shard and \
+                 use no table, sequence, procedure or value of the session"
+            ));
+        } else {
+            return None;
+        };
+        Some(block.to_string())
     }
 
     /// Refuses what a server that opens each copy only once cannot run. `added` is the table of an INSERT.

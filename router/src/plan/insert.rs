@@ -19,7 +19,7 @@ use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
 use sql::lexer::Token;
 use std::sync::Arc;
 
-pub(super) use duplicate::check_on_duplicate;
+pub(super) use duplicate::{check_on_duplicate, column_of_query};
 pub(super) use gives_id::gives_id;
 pub use route::{InsertRoute, RowId, RowIds};
 pub use split::{Param, Part, PartSql};

@@ -3,6 +3,7 @@
 
 mod computed;
 mod distinct;
+mod expressions;
 mod find;
 mod group;
 mod having;
@@ -36,6 +37,8 @@ pub struct Merge {
     limit: Option<Limit>,
     /// Rows with equal first keys become one.
     groups: Option<GroupMerge>,
+    /// Pairs of literals that must be equal: a plan serves texts with other values too.
+    equal: Vec<(u32, u32)>,
 }
 
 /// A column that is added to what is selected.
@@ -173,12 +176,29 @@ pub enum Combine {
     },
 }
 
+impl Merge {
+    /// For SQL_CALC_FOUND_ROWS. Groups that several shards have count once, so all of them must come.
+    fn counting_all(mut self) -> Option<Self> {
+        if let Some(groups) = &self.groups {
+            // What a server counts of the one row of aggregates depends on its plan.
+            (groups.keys > 0).then_some(())?;
+            self.limit.as_mut()?.is_pushed = false;
+        }
+        Some(self)
+    }
+
+    /// True if the format of a DATE_FORMAT decides in each execution whether it can be used.
+    pub(super) fn has_formats(&self) -> bool {
+        let is_format = |key: &Key| matches!(key, Key::Hidden(_, by) | Key::Item(_, by) if matches!(by, Comparison::Formatted(_)));
+        self.keys.iter().any(|(key, _)| is_format(key))
+    }
+}
+
 impl Read<'_> {
     /// How to merge this query, if that gives what one server would give.
     pub(super) fn merge(self, a: &Analysis<'_>) -> Option<Merge> {
         let traits = self.traits;
         let of_session = traits.of_session()
-            || traits.calc_found_rows
             || traits.writes_user_variables
             || traits.sets_last_insert_id
             || traits.into_file;
@@ -188,6 +208,11 @@ impl Read<'_> {
             return None;
         }
         let find = || find::Finder::new(a);
-        find()?.merge().or_else(|| find()?.whole_groups())
+        let merge = find()?.merge();
+        match traits.calc_found_rows {
+            // Shards can count whole groups, and send the first ones alone.
+            true => find()?.whole_groups().or(merge)?.counting_all(),
+            false => merge.or_else(|| find()?.whole_groups()),
+        }
     }
 }

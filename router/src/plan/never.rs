@@ -1,9 +1,10 @@
-//! Conditions that no row satisfies, such as WHERE 1 = 0: one shard answers for all.
+//! Conditions that no row satisfies, such as WHERE 1 = 0, and LIMIT 0: one shard answers for all.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Body};
+use crate::analyze::block::{Block, Body, Place};
 use crate::analyze::condition::source;
 use crate::args::{Args, Source};
+use crate::traits::Traits;
 use sql::TokenKind;
 use sqlparser::ast::{BinaryOperator, Expr, Value};
 
@@ -16,11 +17,20 @@ pub(super) enum Never {
     IfDifferent(Source, Source),
     /// `0`, if that is what it is.
     IfZero(Source),
+    /// LIMIT, if it is 0.
+    IfNoRows(Source),
 }
 
 impl Never {
-    /// What may keep all rows out of a statement whose sharded tables are all in its outermost block.
-    pub(super) fn of(a: &Analysis<'_>) -> Vec<Never> {
+    /// What may keep all rows out of a statement: its LIMIT, and its conditions if its sharded tables are all
+    /// in its outermost block.
+    pub(super) fn of(a: &Analysis<'_>, traits: Traits) -> Vec<Never> {
+        let whole = a.queries.first().filter(|q| q.place == Place::Statement);
+        let is_seen_alone = a.doubt.is_none() && !traits.calc_found_rows && !traits.changes_rows;
+        let limit = whole
+            .filter(|_| is_seen_alone)
+            .and_then(|q| q.limit.as_ref());
+        let limit = limit.and_then(|rows| source(a.tokens, rows.expr));
         let outermost = match a.queries.first().map(|q| &q.body) {
             None => true,
             Some(body) => matches!(body, Body::Block(0)),
@@ -32,6 +42,7 @@ impl Never {
         conditions
             .iter()
             .filter_map(|piece| condition(a, piece.expr))
+            .chain(limit.map(Never::IfNoRows))
             .collect()
     }
 
@@ -52,6 +63,7 @@ impl Never {
         match self {
             Never::Always => true,
             Never::IfDifferent(a, b) => number(a).zip(number(b)).is_some_and(|(a, b)| a != b),
+            Never::IfNoRows(rows) => args.count(rows) == Some(0),
             Never::IfZero(a) => number(a) == Some(0),
         }
     }

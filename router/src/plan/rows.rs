@@ -2,14 +2,17 @@
 
 use crate::Refusal;
 use crate::analyze::block::BlockKind;
+use crate::analyze::calls::Call;
 use crate::analyze::information_schema::SchemaNeed;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::{Analysis, dml};
 use crate::names::{Common, Named};
 use crate::plan::forward::{Nevers, Together};
 use crate::plan::gather::Gather;
+use crate::plan::merge::Merge;
 use crate::plan::staged::writes_reference;
 use crate::plan::{Access, Forward, Keyed, Local, Plan, Read, Target, insert, no_shards};
+use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
 use catalog::{Placement, ShardId, TableName};
 use errors::{ErrorClass, Obstacle, ReadError};
@@ -58,6 +61,9 @@ impl Read<'_> {
             .then(|| sql::parse::parse(self.text, body, self.ctx.mode));
         let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
         let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
+        if let (Some(a), StoredCalls::ByRow) = (&mut analysis, self.traits.stored_calls) {
+            a.calls.iter_mut().for_each(Call::take_for_function_of_row);
+        }
         let plan = match (statement, common) {
             (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
             (_, Common::OneShard(s)) if self.goes_whole(statement) => {
@@ -164,7 +170,8 @@ impl Read<'_> {
                 };
                 let apart = matches!(&f.target, Target::Keyed { home: None, .. });
                 let merge = analysis.filter(|_| apart).and_then(|a| self.merge(a));
-                let reduced = analysis.filter(|_| apart && merge.is_none());
+                let reduced =
+                    analysis.filter(|_| apart && merge.as_ref().is_none_or(Merge::has_formats));
                 let partial = reduced.and_then(|a| self.partial(a));
                 let gather = self.gather(keyed, analysis, why);
                 let together = Some(Box::new(Together {
@@ -361,6 +368,11 @@ impl Read<'_> {
             || parseable(statement) && (!by_names || may_be_copied)
     }
 
+    /// True for SQL_CALC_FOUND_ROWS on MySQL, where each shard would warn that it is deprecated.
+    fn counts_on_one_server(self) -> bool {
+        self.traits.calc_found_rows && !self.ctx.flavor.mariadb
+    }
+
     /// A statement that the parser does not know.
     fn unparsed(self, e: &ParseError) -> Refusal {
         let first = self.names.tables.first();
@@ -395,7 +407,7 @@ impl Read<'_> {
             Some(BlockKind::Delete(d)) => dml::check_delete(a, d)?,
             _ => {
                 a.check_shape();
-                if self.traits.writes_user_variables || self.traits.calc_found_rows {
+                if self.traits.writes_user_variables || self.counts_on_one_server() {
                     a.note_obstacle(Obstacle::SessionState);
                 }
                 if matches!(a.doubt, Some(Doubt::Assignment | Doubt::Grammar)) {
@@ -410,7 +422,7 @@ impl Read<'_> {
         let traits = self.traits;
         let of_session = traits.of_session()
             || traits.of_server
-            || traits.calc_found_rows
+            || self.counts_on_one_server()
             || traits.writes_user_variables
             || traits.sets_last_insert_id
             || traits.into_file;
@@ -447,7 +459,7 @@ impl Read<'_> {
                 tables: keyed(a),
                 home,
                 obstacle: a.obstacle.clone(),
-                never: Nevers::of(a),
+                never: Nevers::of(a, traits),
             }
         };
         if write_reference {

@@ -10,6 +10,7 @@ use crate::names::{Named, named};
 use crate::plan::forward::Together;
 use crate::plan::gather::GatherRoute;
 use crate::plan::gather::opened_once::reads_changed;
+use crate::plan::insert::column_of_query;
 use crate::plan::{Access, Forward, Keyed, Plan, Read, Target};
 use crate::traits::{Traits, is_word};
 use catalog::SameName;
@@ -260,6 +261,10 @@ impl Read<'_> {
             return Err(refusal.clone());
         }
         let analysis = analysis.as_ref().filter(|a| a.refusal.is_none());
+        if let Some(column) = column_of_query(self, (insert, table), (&names, analysis)) {
+            let table = table.name.to_string();
+            return Err(InsertError::DuplicateFromSource { column, table }.into());
+        }
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
         let staged = Staged {
             targets: vec![table.clone()],

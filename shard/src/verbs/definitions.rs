@@ -17,6 +17,23 @@ impl ServerConn {
             .await
     }
 
+    /// The CREATE statement of a function, which is empty for an account that may not see it, and its
+    /// sql_mode; `None` if there is no such function.
+    pub async fn function_definition(
+        &mut self,
+        name: &str,
+    ) -> Result<Option<(String, String)>, ShardError> {
+        let rows = match self.rows_of(&format!("SHOW CREATE FUNCTION {name}")).await {
+            Err(ShardError::Server { .. }) => return Ok(None),
+            rows => rows?,
+        };
+        let mut cells = rows.into_iter().flatten().skip(1);
+        Ok(cells
+            .next()
+            .zip(cells.next())
+            .map(|(mode, create)| (create, mode)))
+    }
+
     /// The rows of SHOW FULL COLUMNS.
     pub async fn column_definitions(
         &mut self,

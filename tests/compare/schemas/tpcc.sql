@@ -1,4 +1,4 @@
--- TPC-C sharded by warehouse: the reads of its five transactions and its consistency conditions.
+-- TPC-C sharded by warehouse: its five transactions, their reads with other values, and its consistency conditions.
 
 CREATE TABLE warehouse (w_id INT NOT NULL PRIMARY KEY, w_name VARCHAR(10), w_tax DECIMAL(4,4), w_ytd DECIMAL(12,2))
   COMMENT 'shard by hash(w_id)';
@@ -16,6 +16,8 @@ CREATE TABLE order_line (ol_o_id INT NOT NULL, ol_d_id INT NOT NULL, ol_w_id INT
   PRIMARY KEY (ol_w_id, ol_d_id, ol_o_id, ol_number)) COMMENT 'shard by hash(ol_w_id)';
 CREATE TABLE stock (s_i_id INT NOT NULL, s_w_id INT NOT NULL, s_quantity INT, s_ytd DECIMAL(8,0), s_data VARCHAR(50),
   PRIMARY KEY (s_w_id, s_i_id)) COMMENT 'shard by hash(s_w_id)';
+CREATE TABLE history (h_c_id INT, h_c_d_id INT, h_c_w_id INT, h_d_id INT, h_w_id INT NOT NULL, h_date DATETIME, h_amount DECIMAL(6,2),
+  h_data VARCHAR(24)) COMMENT 'shard by hash(h_w_id)';
 CREATE TABLE item (i_id INT NOT NULL PRIMARY KEY, i_name VARCHAR(24), i_price DECIMAL(5,2), i_data VARCHAR(50))
   COMMENT 'shard by reference';
 
@@ -60,3 +62,61 @@ SELECT COUNT(*) FROM orders LEFT JOIN new_order ON no_w_id = o_w_id AND no_d_id 
 SELECT SUM(c_balance), SUM(w.total) FROM customer, (SELECT SUM(w_ytd) total FROM warehouse) w;
 SELECT i_name, SUM(ol_quantity), ROUND(AVG(ol_amount), 2) FROM order_line JOIN item ON i_id = ol_i_id
   GROUP BY i_name ORDER BY SUM(ol_quantity) DESC, i_name LIMIT {{5 // 10}};
+
+-- EDITS
+-- New-Order, with a line that another warehouse supplies.
+BEGIN;
+SELECT c_discount, c_last, c_credit, w_tax FROM customer, warehouse WHERE w_id = $n AND c_w_id = w_id AND c_d_id = 2 AND c_id = 7;
+SELECT d_next_o_id, d_tax FROM district WHERE d_id = 2 AND d_w_id = $n FOR UPDATE;
+UPDATE district SET d_next_o_id = d_next_o_id + 1 WHERE d_id = 2 AND d_w_id = $n;
+INSERT INTO orders VALUES (21, 2, $n, 7, '2026-02-01 10:00:00', NULL, 2);
+INSERT INTO new_order VALUES (21, 2, $n);
+SELECT i_id, i_price, i_name, i_data FROM item WHERE i_id IN (9, 3$n) ORDER BY i_id;
+SELECT s_w_id, s_quantity, s_data FROM stock WHERE (s_w_id, s_i_id) IN (($n, 9), ($m, 3$n)) ORDER BY s_w_id FOR UPDATE;
+UPDATE stock SET s_quantity = IF(s_quantity >= 15, s_quantity - 5, s_quantity + 86), s_ytd = s_ytd + 5 WHERE s_w_id = $n AND s_i_id = 9;
+UPDATE stock SET s_quantity = IF(s_quantity >= 13, s_quantity - 3, s_quantity + 88), s_ytd = s_ytd + 3 WHERE s_w_id = $m AND s_i_id = 3$n;
+INSERT INTO order_line VALUES (21, 2, $n, 1, 9, $n, NULL, 5, 120.50), (21, 2, $n, 2, 3$n, $m, NULL, 3, 33.03);
+COMMIT;
+-- New-Order with an item that does not exist.
+BEGIN;
+UPDATE district SET d_next_o_id = d_next_o_id + 1 WHERE d_id = 1 AND d_w_id = $n;
+INSERT INTO orders VALUES (21, 1, $n, 3, '2026-02-01 10:00:01', NULL, 2);
+INSERT INTO new_order VALUES (21, 1, $n);
+UPDATE stock SET s_quantity = s_quantity - 1, s_ytd = s_ytd + 1 WHERE s_w_id = $m AND s_i_id = 4;
+SELECT i_price, i_name, i_data FROM item WHERE i_id = 51;
+ROLLBACK;
+-- Payment, by a customer of another warehouse.
+BEGIN;
+UPDATE warehouse SET w_ytd = w_ytd + 12.34 WHERE w_id = $n;
+SELECT w_name FROM warehouse WHERE w_id = $n;
+UPDATE district SET d_ytd = d_ytd + 12.34 WHERE d_w_id = $n AND d_id = 3;
+SELECT d_name FROM district WHERE d_w_id = $n AND d_id = 3;
+SELECT c_id FROM customer WHERE c_w_id = $m AND c_d_id = 1 AND c_last = 'BARBARBAR' ORDER BY c_first, c_id;
+SELECT c_first, c_credit, c_balance, c_data FROM customer WHERE c_w_id = $m AND c_d_id = 1 AND c_id = 10 FOR UPDATE;
+UPDATE customer SET c_balance = c_balance - 12.34, c_data = LEFT(CONCAT('10 1 $m 3 $n 12.34|', c_data), 500)
+  WHERE c_w_id = $m AND c_d_id = 1 AND c_id = 10;
+INSERT INTO history VALUES (10, 1, $m, 3, $n, '2026-02-01 10:00:02', 12.34, 'W$n    D3');
+COMMIT;
+-- Order-Status.
+START TRANSACTION READ ONLY;
+SELECT c_balance, c_first, c_middle, c_last FROM customer WHERE c_w_id = $n AND c_d_id = 2 AND c_id = 7;
+SELECT o_id, o_carrier_id, o_entry_d FROM orders WHERE o_w_id = $n AND o_d_id = 2 AND o_c_id = 7 ORDER BY o_id DESC LIMIT 1;
+SELECT ol_i_id, ol_supply_w_id, ol_quantity, ol_amount, ol_delivery_d FROM order_line WHERE ol_w_id = $n AND ol_d_id = 2 AND ol_o_id = 21;
+COMMIT;
+-- Delivery.
+BEGIN;
+SELECT no_o_id FROM new_order WHERE no_d_id = 2 AND no_w_id = $n ORDER BY no_o_id LIMIT 1 FOR UPDATE;
+DELETE FROM new_order WHERE no_o_id = 15 AND no_d_id = 2 AND no_w_id = $n;
+SELECT o_c_id FROM orders WHERE o_id = 15 AND o_d_id = 2 AND o_w_id = $n;
+UPDATE orders SET o_carrier_id = 4 WHERE o_id = 15 AND o_d_id = 2 AND o_w_id = $n;
+UPDATE order_line SET ol_delivery_d = '2026-02-01 10:00:03' WHERE ol_o_id = 15 AND ol_d_id = 2 AND ol_w_id = $n;
+SELECT SUM(ol_amount) INTO @total FROM order_line WHERE ol_o_id = 15 AND ol_d_id = 2 AND ol_w_id = $n;
+UPDATE customer SET c_balance = c_balance + @total WHERE c_id = 6 AND c_d_id = 2 AND c_w_id = $n;
+COMMIT;
+-- Stock-Level.
+BEGIN;
+SELECT d_next_o_id FROM district WHERE d_id = 2 AND d_w_id = $n;
+SELECT COUNT(DISTINCT s_i_id) FROM order_line, stock WHERE ol_w_id = $n AND ol_d_id = 2 AND ol_o_id < 22 AND ol_o_id >= 2
+  AND s_w_id = $n AND s_i_id = ol_i_id AND s_quantity < 40;
+COMMIT;
+SELECT w_id, w_ytd, SUM(d_ytd) FROM warehouse JOIN district ON d_w_id = w_id GROUP BY w_id, w_ytd ORDER BY w_id;

@@ -1,6 +1,11 @@
-//! The files of tests/compare/schemas: definitions, rows, and reads with alternatives in them.
+//! The files of tests/compare/schemas: definitions, rows, reads with alternatives in them, and edits.
 
 use std::path::Path;
+
+/// The line in front of a file's edits.
+const EDITS: &str = "\n-- EDITS\n";
+/// How often they run: `$n` is 1, 2, ... and `$m` is as many more.
+const ROUNDS: usize = 3;
 
 /// One schema.
 pub struct Script {
@@ -12,6 +17,8 @@ pub struct Script {
     pub rows: Vec<String>,
     /// Everything else: `{{a // b}}` stands for two statements.
     pub reads: Vec<String>,
+    /// What both sides run in this order behind the reads, each statement once.
+    pub edits: Vec<String>,
 }
 
 impl Script {
@@ -33,13 +40,17 @@ impl Script {
             definitions: Vec::new(),
             rows: Vec::new(),
             reads: Vec::new(),
+            edits: Vec::new(),
         };
         let text = std::fs::read_to_string(file).unwrap();
-        let lines = text.lines().filter(|l| !l.starts_with("--"));
-        let text = lines.map(str::trim_end).collect::<Vec<_>>().join("\n");
-        for sql in text.split(";\n").map(|s| s.trim().trim_end_matches(';')) {
+        let (text, edits) = text.split_once(EDITS).unwrap_or((&text, ""));
+        for n in 1..=ROUNDS {
+            let edits = edits.replace("$n", &n.to_string());
+            let edits = edits.replace("$m", &(n + ROUNDS).to_string());
+            script.edits.extend(statements(&edits));
+        }
+        for sql in &statements(text) {
             let of_kind = match sql.split([' ', '\n']).next() {
-                None | Some("") => continue,
                 Some("CREATE" | "SET") => &mut script.definitions,
                 Some("INSERT" | "UPDATE") => &mut script.rows,
                 _ => &mut script.reads,
@@ -74,6 +85,13 @@ impl Script {
         }
         out
     }
+}
+
+fn statements(text: &str) -> Vec<String> {
+    let lines = text.lines().filter(|l| !l.starts_with("--"));
+    let text = lines.map(str::trim_end).collect::<Vec<_>>().join("\n");
+    let all = text.split(";\n").map(|s| s.trim().trim_end_matches(';'));
+    all.filter(|s| !s.is_empty()).map(str::to_string).collect()
 }
 
 /// With partitions on the shards that there are: `on s5` means the first of four.

@@ -83,6 +83,7 @@ pub(in crate::exec) async fn all(
         // What the shards need for changes, they need before the transaction uses the tables.
         sources = sources.writing();
     }
+    scratch.searches = route.searches.clone();
     let targets = stand_ins(&mut sources, scratch, route, staged).await?;
     let (mut schedule, mut budget) = (Schedule::new(route), Budget::new(worker));
     while let Some(step) = schedule.step() {

@@ -2,11 +2,12 @@
 
 use super::scratch::Scratch;
 use crate::exec::request::Request;
-use crate::exec::{Run, one};
+use crate::exec::{Run, one, session_values};
 use crate::session::waiting::Ending;
 use crate::session::{Session, Stop};
 use catalog::TableName;
-use sql::Statement;
+use router::Refusal;
+use sql::{Lexed, Statement};
 
 /// The request, for which all copies are there.
 pub(in crate::exec) async fn on_copies(
@@ -14,7 +15,14 @@ pub(in crate::exec) async fn on_copies(
     scratch: &mut Scratch,
     run: Run<'_>,
 ) -> Result<Request, Stop> {
-    let request = one::request(s, run);
+    let request = match scratch.searches.taken_out(run.text, &run.lexed.tokens) {
+        None => one::request(s, run),
+        Some(text) => {
+            let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());
+            let tokens = lexed.map_err(Refusal::syntax)?.tokens;
+            one::request_with(s, run, session_values::replace(s, &text, &tokens))
+        }
+    };
     let text = match &request {
         Request::Query(text) => text,
         Request::Execute(e) => &e.text,

@@ -9,6 +9,7 @@ use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
 use router::plan::gather::GatherTable;
 use router::plan::gather::opened_once::{copy_name, opened_once};
+use router::plan::gather::searches::Searches;
 use router::{Refusal, Traits};
 use schema::shadow::Shadow;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
@@ -74,6 +75,8 @@ pub(in crate::exec) struct Scratch {
     owner: Owner,
     tables: Vec<Made>,
     closed: bool,
+    /// Conditions of the statement that the shards have judged for the copies.
+    pub(super) searches: Searches,
 }
 
 /// A temporary table.
@@ -115,6 +118,7 @@ impl Scratch {
             owner,
             tables: Vec::new(),
             closed: false,
+            searches: Searches::default(),
         };
         let database = s.client.database.on_servers();
         let conn = scratch.conn()?;

@@ -8,7 +8,7 @@ use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::ShardId;
-use errors::AvailabilityError;
+use errors::{AvailabilityError, WriteError};
 use shard::{Begin, Lease, ServerConn, Settings};
 use std::rc::Rc;
 
@@ -18,7 +18,7 @@ pub(in crate::exec) struct Sources<'s> {
     client: &'s ClientState,
     branches: &'s mut Branches,
     settings: Rc<Settings>,
-    /// The session's transaction sees its own changes.
+    /// The session's transaction sees its own changes, and its locked tables are for it alone.
     of_session: bool,
     /// Several tables are read from each shard.
     one_view: bool,
@@ -47,7 +47,8 @@ impl<'s> Sources<'s> {
         (tables, filtered): (usize, bool),
     ) -> Self {
         branches.read_together(client);
-        let of_session = branches.in_transaction();
+        // Other connections would wait for the session's own locks.
+        let of_session = branches.in_transaction() || branches.locked().next().is_some();
         // Another value of autocommit would end the transaction.
         let mut settings = copying_settings(match of_session {
             true => (*client.settings.plain).clone(),
@@ -113,6 +114,11 @@ impl<'s> Sources<'s> {
     /// The connection to read a shard's rows from.
     pub(in crate::exec) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
         if self.of_session {
+            let branches = &self.branches;
+            if branches.locked().next().is_some() && branches.locked().all(|s| s != shard) {
+                // No server would say so: this one has no locks at all.
+                return Err(WriteError::NotLocked.into());
+            }
             let (worker, client, variables) = (self.worker, self.client, self.variables);
             match self.writes {
                 true => {

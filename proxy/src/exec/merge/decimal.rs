@@ -135,6 +135,11 @@ impl Decimal {
         self.digits.len().saturating_sub(self.scale)
     }
 
+    /// Digits in front of the point and behind it.
+    pub(super) fn precision(&self) -> usize {
+        self.whole_digits() + self.scale
+    }
+
     /// As a server prints it.
     pub(super) fn text(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.digits.len() + 3);

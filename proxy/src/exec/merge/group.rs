@@ -130,6 +130,16 @@ impl Group {
         Ok(is_alike)
     }
 
+    /// True if a sum has more digits than a DECIMAL: whether a server cuts it depends on its plan.
+    pub(super) fn overflows(&self) -> bool {
+        self.changed.iter().flatten().any(|state| match state {
+            State::Number(Value::Decimal(sum)) | State::Quotient(Value::Decimal(sum), _) => {
+                sum.precision() > DIGITS_MAX
+            }
+            _ => false,
+        })
+    }
+
     /// Appends the row of the group: the `visible` columns that the client asked for.
     pub(super) fn put(
         &self,
@@ -249,13 +259,7 @@ fn plus(a: &Value, b: &Value) -> Result<Value, Malformed> {
     Ok(match (a, b) {
         (Value::Null, other) | (other, Value::Null) => other.clone(),
         (Value::Int(a), Value::Int(b)) => Value::Int(a + b),
-        (a, b) => {
-            let sum = decimal(a)?.plus(&decimal(b)?);
-            if sum.whole_digits() > DIGITS_MAX {
-                return Err(Malformed("sums of shards that are too large together"));
-            }
-            Value::Decimal(sum)
-        }
+        (a, b) => Value::Decimal(decimal(a)?.plus(&decimal(b)?)),
     })
 }
 

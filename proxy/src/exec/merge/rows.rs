@@ -12,7 +12,7 @@ use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use crate::worker::Worker;
 use catalog::ShardId;
-use errors::AvailabilityError;
+use errors::{AvailabilityError, ReadError};
 use router::plan::merge::MergeRoute;
 use wire::Malformed;
 use wire::result_writer::ResultWriter;
@@ -38,11 +38,20 @@ pub(super) struct Merge<'s> {
     offset: u64,
     limit: Option<u64>,
     row: Vec<u8>,
+    /// SQL_CALC_FOUND_ROWS: rows behind the limit are counted.
+    counts_all: bool,
+    /// Groups that satisfied HAVING so far.
+    groups: u64,
 }
 
 impl<'s> Merge<'s> {
     /// At the start of the answers.
-    pub(super) fn of(s: &'s mut Session, streams: &'s mut Streams, status: u16) -> Self {
+    pub(super) fn of(
+        s: &'s mut Session,
+        streams: &'s mut Streams,
+        status: u16,
+        counts_all: bool,
+    ) -> Self {
         let Session {
             worker,
             io,
@@ -65,6 +74,8 @@ impl<'s> Merge<'s> {
             offset: 0,
             limit: None,
             row: Vec::new(),
+            counts_all,
+            groups: 0,
         }
     }
 
@@ -115,7 +126,37 @@ impl<'s> Merge<'s> {
             }
         }
         self.begin(&fit);
+        if self.counts_all {
+            self.count_all(&fit).await?;
+        }
         self.writer.take().ok_or(End::Unfit)
+    }
+
+    /// Counts what there would have been without LIMIT.
+    async fn count_all(&mut self, fit: &Fit) -> Result<(), End> {
+        if fit.groups.is_some() {
+            self.seen = self.groups;
+            return Ok(());
+        }
+        self.seen = 0;
+        for n in 0..self.streams.len() {
+            while self.streams.get(n).1.end().is_none() {
+                let next = self.streams.next_of(n, self.branches);
+                unless_ended(self.worker, self.io, self.info, next).await??;
+            }
+            let conn = self.branches.server_conn(self.streams.get(n).0)?;
+            let found = conn.found_rows().await?;
+            self.seen += found.ok_or_else(|| conn.broken("FOUND_ROWS() without a number"))?;
+        }
+        Ok(())
+    }
+
+    /// FOUND_ROWS(), once all is merged.
+    pub(super) fn found_rows(&self) -> u64 {
+        match self.limit {
+            Some(0) if !self.counts_all => 0,
+            _ => self.seen,
+        }
     }
 
     /// Shards of which no row was needed.
@@ -171,7 +212,7 @@ impl<'s> Merge<'s> {
         while let Some(n) = self.smallest(fit) {
             let keys = self.heads[n].take().unwrap_or_default();
             if fit.keys.iter().zip(&keys).any(|(by, key)| by.is_cut(key)) {
-                return Err(End::Cut);
+                return Err(End::Cut(ReadError::SortedInPart));
             }
             let row = self.streams.get(n).1.row();
             match &mut group {
@@ -182,6 +223,9 @@ impl<'s> Merge<'s> {
                     let added = g.add(columns, &fit.shape(), (row, is_different));
                     g.keys = keys;
                     let alike = self.checked(n, added)?;
+                    if g.overflows() {
+                        return Err(End::Cut(ReadError::LongSum));
+                    }
                     if !alike && !self.is_flushed {
                         return Err(End::Ambiguous);
                     }
@@ -191,7 +235,7 @@ impl<'s> Merge<'s> {
                     if let Some(done) = group.replace(next) {
                         self.leave(fit, columns, done, sorted).await?;
                     }
-                    if sorted.is_none() && self.is_over() {
+                    if sorted.is_none() && self.is_over() && !self.counts_all {
                         return Ok(());
                     }
                 }
@@ -221,6 +265,7 @@ impl<'s> Merge<'s> {
                 return Ok(());
             }
         }
+        self.groups += 1;
         let mut row = std::mem::take(&mut self.row);
         row.clear();
         let put = group.put((columns, fit.visible), &shape, &mut row);
@@ -368,8 +413,8 @@ pub(super) enum End {
     Unfit,
     /// Rows of one group show themselves differently: one server would choose by the order of its rows.
     Ambiguous,
-    /// Texts are longer than what servers sort by, so that groups may come in parts.
-    Cut,
+    /// Values are longer than servers keep them: the error for a client that has rows already.
+    Cut(ReadError),
 }
 
 impl<E: Into<Stop>> From<E> for End {

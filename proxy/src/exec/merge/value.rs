@@ -10,6 +10,8 @@ use wire::column::{ResultColumn, column_type as t};
 use wire::resultset::RowFormat;
 
 const UNSIGNED: u16 = 0x20;
+/// Decimals from which on a column says that its point is floating.
+const DECIMALS_FLOATING: u8 = 31;
 /// Servers sort texts by so many bytes of their weights (max_sort_length).
 const SORTED_BYTES: usize = 1024;
 
@@ -65,6 +67,10 @@ impl Reader {
             // What has nothing but NULLs.
             (_, t::NULL) => Reading::Int,
             (_, t::NEWDECIMAL | t::DECIMAL) => Reading::Decimal,
+            // A server sorts by more digits than it shows of these.
+            (Comparison::Computed, t::DOUBLE) if column.decimals < DECIMALS_FLOATING => {
+                return None;
+            }
             (_, t::DOUBLE) => Reading::Double,
             (_, t::DATE | t::DATETIME) => Reading::Moment,
             (_, t::TIME) => Reading::Time,

@@ -30,6 +30,8 @@ pub(crate) struct RelayOptions {
     pub expect: Expect,
     /// Flags to set in every status.
     pub status_set: u16,
+    /// Flags to clear in every status.
+    pub status_cleared: u16,
     /// The last insert id that the client is told instead of the shard's.
     pub insert_id: Option<u64>,
     /// Which part it is.
@@ -53,6 +55,7 @@ impl Default for RelayOptions {
         Self {
             expect: Expect::Result,
             status_set: 0,
+            status_cleared: 0,
             insert_id: None,
             part: Part::Whole,
             warnings_before: 0,
@@ -62,6 +65,18 @@ impl Default for RelayOptions {
             file_bytes_max: u64::MAX,
             tracking: Tracking::default(),
         }
+    }
+}
+
+impl RelayOptions {
+    /// A shard's status as the client gets it.
+    pub(super) fn status(&self, of_shard: u16) -> u16 {
+        (of_shard | self.status_set) & !self.status_cleared
+    }
+
+    /// False if every status is passed on as it is.
+    pub(super) fn changes_status(&self) -> bool {
+        self.status_set | self.status_cleared != 0
     }
 }
 

@@ -130,7 +130,7 @@ fn pass_control(
             let mut ok = OkPacket::decode(payload, true)?;
             end.ok = Some(ok.clone());
             note_session_state(options, end, &mut ok)?;
-            ok.status |= options.status_set;
+            ok.status = options.status(ok.status);
             if let Some(id) = options.insert_id.filter(|_| ok.affected_rows > 0) {
                 ok.last_insert_id = id;
             }
@@ -150,10 +150,10 @@ fn pass_control(
             ));
         }
         // A server says here too that more results follow.
-        Control::ColumnsEnd if options.status_set != 0 => {
+        Control::ColumnsEnd if options.changes_status() => {
             let (warnings, status) = wire::reply::decode_eof(payload)?;
             io.seq = packet[3];
-            io.put_with(|b| wire::reply::put_eof(b, warnings, status | options.status_set));
+            io.put_with(|b| wire::reply::put_eof(b, warnings, options.status(status)));
         }
         Control::ColumnsEnd | Control::Infile | Control::PrepareOk => {
             io.put_raw(packet);
@@ -199,19 +199,19 @@ fn pass_rows_end(
     if payload.len() == 5 {
         let (warnings, status) = wire::reply::decode_eof(payload)?;
         io.seq = packet[3];
-        let status = (status | options.status_set) & !SERVER_SESSION_STATE_CHANGED;
+        let status = options.status(status) & !SERVER_SESSION_STATE_CHANGED;
         let warnings = warnings.saturating_add(before);
         io.put_with(|b| wire::reply::put_eof(b, warnings, status));
         return Ok(());
     }
     let mut ok = OkPacket::decode(payload, true)?;
-    if ok.status & SERVER_SESSION_STATE_CHANGED == 0 && options.status_set == 0 && before == 0 {
+    if ok.status & SERVER_SESSION_STATE_CHANGED == 0 && !options.changes_status() && before == 0 {
         io.put_raw(packet);
         io.seq = packet[3].wrapping_add(1);
         return Ok(());
     }
     note_session_state(options, end, &mut ok)?;
-    ok.status |= options.status_set;
+    ok.status = options.status(ok.status);
     ok.warnings = ok.warnings.saturating_add(before);
     let caps = io.capabilities;
     io.seq = packet[3];

@@ -77,6 +77,15 @@ impl<'s> Kinds<'s> {
             Expr::IsTrue(e) | Expr::IsNotTrue(e) | Expr::IsFalse(e) | Expr::IsNotFalse(e) => {
                 self.flag(e)
             }
+            Expr::MatchAgainst {
+                match_value,
+                opt_search_modifier: Some(SearchModifier::InBooleanMode),
+                ..
+            } => {
+                let words = source(self.tokens, &Expr::Value(match_value.clone()))?;
+                self.values.push((words, Text));
+                Some(())
+            }
             e => self.flag(e),
         }
     }

@@ -2,11 +2,16 @@
 //! and the key to what it is.
 
 use crate::Refusal;
+use crate::analyze::Analysis;
+use crate::analyze::instance::Has;
+use crate::names::Named;
 use crate::plan::Read;
+use crate::traits::is_word;
 use catalog::SameName;
 use catalog::Table;
 use errors::InsertError;
 use sql::cursor::Cursor;
+use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource};
 use sql::lexer::{Op, TokenKind};
 
@@ -60,6 +65,34 @@ pub(in crate::plan) fn check_on_duplicate(
         }
     }
     Ok(())
+}
+
+/// A name without a table in ON DUPLICATE KEY UPDATE that is a column of the query alone: the shards, where
+/// the clause runs, do not know it.
+pub(in crate::plan) fn column_of_query(
+    read: Read<'_>,
+    (insert, table): (&Insert, &Table),
+    (names, analysis): (&Named, Option<&Analysis<'_>>),
+) -> Option<String> {
+    insert.on_duplicate.as_ref()?;
+    let kind = |at: usize| read.tokens.get(at).map(|t| t.kind);
+    let is_of_query = |name: &str| {
+        let mut instances = analysis.iter().flat_map(|a| &a.instances);
+        instances.any(|i| i.has_column(name) == Has::Yes)
+            || names.tables.iter().any(|t| t.has_column(name))
+    };
+    let tail = insert.tail as usize..read.tokens.len();
+    let tail = tail.skip_while(|at| !is_word(read.text, read.tokens[*at], b"UPDATE"));
+    tail.skip(1).find_map(|at| {
+        let is_part = matches!(kind(at + 1), Some(TokenKind::Op(Op::Dot | Op::LParen)));
+        // INTERVAL 1 DAY.
+        let is_keyword = matches!(
+            kind(at - 1),
+            Some(TokenKind::Int | TokenKind::Param | TokenKind::Op(Op::Dot | Op::RParen))
+        );
+        let name = name_of(read.text, read.tokens[at]).filter(|_| !is_part && !is_keyword)?;
+        (!table.has_column(&name) && is_of_query(&name)).then_some(name)
+    })
 }
 
 /// What a column is set to, by all assignments to it.

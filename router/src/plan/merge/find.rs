@@ -28,6 +28,8 @@ pub(super) struct Finder<'s, 'a> {
     pub items: Vec<Option<Key>>,
     /// Groups are taken as they come: no other shard has rows of them.
     pub has_whole_groups: bool,
+    /// Pairs of literals that were taken to be equal.
+    pub equal: Vec<(u32, u32)>,
 }
 
 impl<'s, 'a> Finder<'s, 'a> {
@@ -63,6 +65,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             added: Vec::new(),
             items: Vec::new(),
             has_whole_groups: false,
+            equal: Vec::new(),
         })
     }
 
@@ -112,7 +115,11 @@ impl<'s, 'a> Finder<'s, 'a> {
     /// What ORDER BY sorts by.
     pub(super) fn order_keys(&mut self) -> Option<Vec<(Key, bool)>> {
         let items = self.query.order_by.iter();
-        let keys = items.map(|item| Some((self.order_key(item)?, item.is_descending)));
+        let keys = items.map(|item| {
+            let key = self.order_key(item);
+            let key = key.or_else(|| self.computed_key(self.meant(&item.value)?))?;
+            Some((key, item.is_descending))
+        });
         keys.collect()
     }
 
@@ -141,6 +148,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             tail,
             limit,
             groups: None,
+            equal: self.equal,
         })
     }
 
@@ -250,7 +258,9 @@ impl<'s, 'a> Finder<'s, 'a> {
 
     /// True if a part of a piece may be computed once more without being noticed.
     pub(super) fn is_quiet(&self, piece: &Piece<'a>, e: &Expr) -> bool {
-        self.inner(piece, e).is_some() || is_quiet(e, &|name| self.definition(piece, name))
+        self.inner(piece, e).is_some()
+            || self.date_format(piece, e).is_some()
+            || is_quiet(e, &|name| self.definition(piece, name))
     }
 
     /// Where an expression stands that may be written once more: without parameters.
@@ -303,7 +313,8 @@ impl<'s, 'a> Finder<'s, 'a> {
         if self.inner(piece, e).is_some() {
             return self.computed(piece, e);
         }
-        comparison(e, &|name| self.definition(piece, name))
+        let formatted = self.date_format(piece, e).map(Comparison::Formatted);
+        formatted.or_else(|| comparison(e, &|name| self.definition(piece, name)))
     }
 
     /// True if it uses texts that may be longer than what servers sort by (max_sort_length): equal ones
@@ -377,7 +388,7 @@ impl<'s, 'a> Finder<'s, 'a> {
     }
 
     /// The definition of the table whose column a name in a piece is.
-    fn definition(&self, piece: &Piece<'a>, name: &Expr) -> Option<&'s TableDefinition> {
+    pub(super) fn definition(&self, piece: &Piece<'a>, name: &Expr) -> Option<&'s TableDefinition> {
         let column = self.named(piece, name)?;
         match self.origin(column)? {
             Origin::Column(i) => Some(&*self.a.instances[i].table()?.definition),

@@ -95,6 +95,7 @@ impl<'s, 'a> Finder<'s, 'a> {
                 is_sorted_again,
                 leave,
             }),
+            equal: self.equal,
         })
     }
 
@@ -186,8 +187,12 @@ impl<'s, 'a> Finder<'s, 'a> {
         };
         for item in items {
             let meant = self.meant(&item.value);
-            let is = |g: &Group<'_, '_>| {
-                meant.is_some_and(|m| std::ptr::eq(m, g.piece) || same(m, g.piece))
+            let is = |g: &Group<'s, 'a>| {
+                meant.is_some_and(|m| {
+                    std::ptr::eq(m, g.piece)
+                        || same(m, g.piece)
+                        || self.is_formatted_alike(m, g.piece)
+                })
             };
             let key = match groups.iter().position(is) {
                 Some(g) => {
@@ -296,7 +301,9 @@ impl<'s, 'a> Finder<'s, 'a> {
             return None;
         }
         if !class.has_aggregate {
-            let is_group = groups.iter().any(|g| std::ptr::eq(g.piece, piece));
+            let is_group = groups
+                .iter()
+                .any(|g| std::ptr::eq(g.piece, piece) || self.is_formatted_alike(g.piece, piece));
             let by_groups = is_by_groups(piece, groups);
             let follows = class.is_of_one_row() && !class.effects.clock && by_groups;
             return (is_group || follows).then_some(Combine::First);
@@ -319,7 +326,7 @@ impl<'s, 'a> Finder<'s, 'a> {
                 let by = self.compares(piece, e)?;
                 let at = match &by {
                     // ENUM and SET compare as text here.
-                    Comparison::Number => return None,
+                    Comparison::Number | Comparison::Formatted(_) => return None,
                     Comparison::Value | Comparison::Bytes => ColumnAt::Visible(n),
                     by => {
                         let quiet = self.is_quiet(piece, e);

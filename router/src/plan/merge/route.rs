@@ -1,5 +1,6 @@
 //! A merge with the values of one execution put in.
 
+use super::expressions::has_fixed_digits;
 use super::{Comparator, GroupMerge, Hidden, Key, Merge};
 use crate::analyze::comparison::Comparison;
 use crate::args::{Args, ParamRef, Source};
@@ -75,7 +76,12 @@ impl Merge {
     ) -> Option<MergeRoute> {
         let args = &cx.args;
         let session = cx.session;
-        if session.cursor {
+        let text_of = |at: u32| {
+            args.tokens
+                .get(at as usize)
+                .and_then(|t| args.text.get(t.range()))
+        };
+        if session.cursor || self.equal.iter().any(|(a, b)| text_of(*a) != text_of(*b)) {
             return None;
         }
         if session.select_limit.is_some() && self.tail.group_also.is_some() {
@@ -169,9 +175,16 @@ impl Merge {
                 Key::Item(n, by) => (ColumnAt::Visible(*n), by),
                 Key::Position(_) => return None,
             };
+            let by = match by {
+                Comparison::Formatted(format) if has_fixed_digits(*format, args) => {
+                    Comparison::Bytes
+                }
+                Comparison::Formatted(_) => return None,
+                by => by.clone(),
+            };
             out.push(SortKey {
                 at,
-                by: by.clone(),
+                by,
                 is_descending: *is_descending,
             });
         }
@@ -266,7 +279,7 @@ impl Merge {
         added
     }
 
-    /// The parameters that stay: those of LIMIT are values now.
+    /// The parameters of the text: those of LIMIT are values now, and added columns repeat theirs.
     fn params(&self, args: &Args<'_>) -> Vec<u16> {
         let gone = |at: usize| {
             let clauses = [self.tail.limit, self.tail.order_by];
@@ -275,8 +288,20 @@ impl Merge {
         };
         let tokens = args.tokens.iter().enumerate();
         let params = tokens.filter(|(_, t)| t.kind == TokenKind::Param);
-        let params = params.zip(0u16..).filter(|((at, _), _)| !gone(*at));
-        params.map(|(_, n)| n).collect()
+        let params: Vec<(usize, u16)> = params.map(|(at, _)| at).zip(0u16..).collect();
+        let (items, rest) =
+            params.split_at(params.partition_point(|p| p.0 <= self.last_item as usize));
+        let added = self.hidden.iter().flat_map(|hidden| {
+            let places = match hidden {
+                Hidden::Of(_, range) | Hidden::Call(_, range) => {
+                    range.start as usize..range.end as usize
+                }
+                Hidden::Column(_) => 0..0,
+            };
+            params.iter().filter(move |p| places.contains(&p.0))
+        });
+        let rest = rest.iter().filter(|p| !gone(p.0));
+        items.iter().chain(added).chain(rest).map(|p| p.1).collect()
     }
 }
 

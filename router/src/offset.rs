@@ -1,0 +1,47 @@
+//! The offset of a query's LIMIT: FOUND_ROWS() counts the rows that it skips.
+
+use crate::args::{Args, Source};
+use crate::traits::is_word;
+use sql::{Op, Token, TokenKind};
+
+/// Where the offset of a whole query stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Offset(Source);
+
+impl Offset {
+    /// That of `LIMIT 2, 3` or `LIMIT 3 OFFSET 2` outside of parentheses.
+    pub fn of(text: &[u8], tokens: &[Token]) -> Option<Self> {
+        let is = |at: usize, word: &[u8]| tokens.get(at).is_some_and(|t| is_word(text, *t, word));
+        let (mut depth, mut limit) = (0, None);
+        for (at, token) in tokens.iter().enumerate() {
+            match token.kind {
+                TokenKind::Op(Op::LParen) => depth += 1,
+                TokenKind::Op(Op::RParen) => depth -= 1,
+                _ if depth == 0 && is(at, b"LIMIT") => limit = Some(at),
+                _ => {}
+            }
+        }
+        let limit = limit?;
+        let at = match tokens.get(limit + 2)?.kind {
+            TokenKind::Op(Op::Comma) => limit + 1,
+            _ if is(limit + 2, b"OFFSET") => limit + 3,
+            _ => return None,
+        };
+        let params_before = tokens
+            .iter()
+            .take(at)
+            .filter(|t| t.kind == TokenKind::Param);
+        Some(Self(match tokens.get(at)?.kind {
+            TokenKind::Param => Source::Param(params_before.count().try_into().ok()?),
+            _ => Source::Literal {
+                token: at.try_into().ok()?,
+                negated: false,
+            },
+        }))
+    }
+
+    /// The rows that it skips in one execution.
+    pub fn rows(self, args: &Args<'_>) -> Option<u64> {
+        args.count(self.0)
+    }
+}

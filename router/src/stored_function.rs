@@ -1,0 +1,257 @@
+//! Stored functions in statements on several shards: what their definitions allow.
+//!
+//! One that uses nothing but its arguments gives the same on every shard, and on copies of rows. Everything
+//! here errs to the side of refusing.
+
+use crate::analyze::unknown_call::stored_calls;
+use crate::functions;
+use crate::traits::{Traits, is_word};
+use catalog::{SameName, TableName};
+use sql::ident::name_of;
+use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
+
+/// Words by which a body reaches tables, sequences, procedures, the transaction or the session.
+const REACHING: [&str; 19] = [
+    "UPDATE",
+    "DELETE",
+    "INSERT",
+    "REPLACE",
+    "CALL",
+    "TABLE",
+    "CREATE",
+    "DROP",
+    "OF",
+    "NEXT",
+    "NEXTVAL",
+    "SETVAL",
+    "SAVEPOINT",
+    "ROLLBACK",
+    "DIAGNOSTICS",
+    "SHOW",
+    "ROWNUM",
+    "STATEMENT",
+    "FROM",
+];
+/// Built-in functions with FROM among their arguments.
+const WITH_FROM: [&str; 4] = ["EXTRACT", "TRIM", "SUBSTRING", "SUBSTR"];
+/// Words of routines and their types that stand in front of a parenthesis without calling anything.
+const NO_CALLS: [&str; 10] = [
+    "RETURN", "IF", "ELSEIF", "WHILE", "UNTIL", "DEFAULT", "ENUM", "SET", "TEXT", "BLOB",
+];
+/// What SIGNAL sets.
+const OF_SIGNAL: [&str; 2] = ["MESSAGE_TEXT", "MYSQL_ERRNO"];
+
+/// What is known of all stored functions that a statement calls; the later, the more is allowed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoredCalls {
+    /// They may use tables or the session.
+    #[default]
+    Unknown,
+    /// They are exact where one server has all rows: aggregates, and those with RAND() and the like.
+    OnCopies,
+    /// Their values follow from their arguments and the time of the statement.
+    ByRow,
+}
+
+/// What the definition of a function says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredFunction {
+    /// What it allows by itself.
+    pub allows: StoredCalls,
+    /// Stored functions that it calls.
+    pub calls: Vec<TableName>,
+}
+
+/// The stored functions that a statement may call; `None` if the database of one is not known, or one has
+/// the name of a built-in function, for which the planner could take it.
+pub fn called(
+    (text, tokens): (&[u8], &[Token]),
+    database: Option<&str>,
+    flavor: Flavor,
+) -> Option<Vec<TableName>> {
+    let words = Words { text, tokens };
+    let all = stored_calls(text, tokens, flavor);
+    let is_own = |f: &TableName| functions::find(&f.table, false, flavor).is_none();
+    all.map(|at| words.function(at, database).filter(is_own))
+        .collect()
+}
+
+impl StoredFunction {
+    /// Reads what SHOW CREATE FUNCTION says of a function of this database; `None` if it may use more than
+    /// its arguments.
+    pub fn read((create, sql_mode): (&str, &str), database: &str, flavor: Flavor) -> Option<Self> {
+        let (text, mode) = (create.as_bytes(), LexMode::from_sql_mode(sql_mode));
+        // There a function can be called without parentheses.
+        (!mode.foreign_grammar).then_some(())?;
+        let lexed = Lexed::new(text, mode, flavor).ok()?;
+        let head = lexed
+            .tokens
+            .iter()
+            .position(|t| is_word(text, *t, b"FUNCTION"))?;
+        let is_aggregate = is_word(text, *lexed.tokens.get(head.checked_sub(1)?)?, b"AGGREGATE");
+        // From the parenthesis behind its name on.
+        let tokens = lexed.tokens.get(head + 2..)?;
+        let (words, t) = (Words { text, tokens }, Traits::of(text, tokens));
+        let of_session =
+            t.of_session() || t.last_insert_id || t.reads_user_variables || t.last_value;
+        let of_server = t.of_server || t.named_locks || t.into_file || t.reads_file;
+        if of_session || of_server || words.reaches_out() || !words.sets_own_variables() {
+            return None;
+        }
+        let calls = stored_calls(text, tokens, flavor);
+        let calls = calls
+            .filter(|at| !words.is(*at, &NO_CALLS) || words.is_op(at.wrapping_sub(1), Op::Dot));
+        Some(Self {
+            allows: match is_aggregate || t.non_deterministic {
+                true => StoredCalls::OnCopies,
+                false => StoredCalls::ByRow,
+            },
+            calls: calls
+                .map(|at| words.function(at, Some(database)))
+                .collect::<Option<_>>()?,
+        })
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Words<'a> {
+    text: &'a [u8],
+    tokens: &'a [Token],
+}
+
+impl Words<'_> {
+    fn is(self, at: usize, words: &[&str]) -> bool {
+        let token = self.tokens.get(at);
+        token.is_some_and(|t| words.iter().any(|w| is_word(self.text, *t, w.as_bytes())))
+    }
+
+    fn is_op(self, at: usize, op: Op) -> bool {
+        self.tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op))
+    }
+
+    fn name(self, at: usize) -> Option<String> {
+        name_of(self.text, *self.tokens.get(at)?)
+    }
+
+    /// The function whose name stands here.
+    fn function(self, at: usize, database: Option<&str>) -> Option<TableName> {
+        let database = match self.is_op(at.wrapping_sub(1), Op::Dot) {
+            true => self.name(at.checked_sub(2)?)?,
+            false => database?.to_string(),
+        };
+        Some(TableName::new(database, self.name(at)?))
+    }
+
+    fn reaches_out(self) -> bool {
+        // Where the open parentheses stand.
+        let mut open: Vec<usize> = Vec::new();
+        (0..self.tokens.len()).any(|at| {
+            match self.tokens[at].kind {
+                TokenKind::Op(Op::LParen) => open.push(at),
+                TokenKind::Op(Op::RParen) => drop(open.pop()),
+                _ => {}
+            }
+            let is_argument = open
+                .last()
+                .is_some_and(|p| self.is(p.wrapping_sub(1), &WITH_FROM));
+            let is_harmless = self.is(at, &["FROM"]) && is_argument
+                || self.is(at, &["INSERT", "REPLACE"]) && self.is_op(at + 1, Op::LParen)
+                || self.is(at, &["NEXT"]) && self.is(at + 1, &["ROW"]);
+            self.is(at, &REACHING) && !is_harmless
+        })
+    }
+
+    /// The first tokens of the items of a list that begins here and ends with its statement or parenthesis.
+    fn items(self, from: usize) -> Vec<usize> {
+        let (mut out, mut depth) = (vec![from], 0usize);
+        for at in from..self.tokens.len() {
+            match self.tokens[at].kind {
+                TokenKind::Op(Op::Semicolon | Op::RParen) if depth == 0 => break,
+                TokenKind::Op(Op::Comma) if depth == 0 => out.push(at + 1),
+                TokenKind::Op(Op::LParen) => depth += 1,
+                TokenKind::Op(Op::RParen) => depth -= 1,
+                _ => {}
+            }
+        }
+        out
+    }
+
+    /// False if a SET may be one of a system variable.
+    fn sets_own_variables(self) -> bool {
+        let behind = |word: &'static str| {
+            let places = (0..self.tokens.len()).filter(move |at| self.is(*at, &[word]));
+            places.map(|at| at + 1)
+        };
+        let declared = behind("DECLARE").chain([1]).flat_map(|at| self.items(at));
+        let declared = declared.map(|at| at + usize::from(self.is(at, &["IN"])));
+        let declared: Vec<String> = declared.filter_map(|at| self.name(at)).collect();
+        let is_type =
+            |at: usize| self.is_op(at, Op::LParen) || self.is(at - 2, &["CHARACTER", "CHAR"]);
+        let mut assigned = behind("SET")
+            .filter(|at| !is_type(*at))
+            .flat_map(|at| self.items(at));
+        assigned.all(|at| {
+            let is_own = self
+                .name(at)
+                .is_some_and(|name| declared.iter().any(|d| d.is_name(&name)));
+            let assigns = self.is_op(at + 1, Op::Eq) || self.is_op(at + 1, Op::Assign);
+            assigns && (is_own || self.is(at, &OF_SIGNAL))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(kind: &str, body: &str) -> Option<StoredFunction> {
+        let create = format!(
+            "CREATE DEFINER=`a`@`b` {kind} `f`(x INT, IN y DECIMAL(9,2)) RETURNS int(11) {body}"
+        );
+        StoredFunction::read((&create, ""), "d", Flavor::default())
+    }
+
+    #[test]
+    fn what_uses_its_arguments_alone_runs_anywhere() {
+        let allows = |kind, body| read(kind, body).map(|f| f.allows);
+        for body in [
+            "RETURN (x + EXTRACT(YEAR FROM NOW()))",
+            "BEGIN DECLARE a, b INT DEFAULT (1); SET a = IF(x, 1, 2), y = 2; RETURN REPLACE(a, 1, 2); END",
+            "BEGIN IF (x < 0) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'a'; END IF; RETURN 1; END",
+        ] {
+            assert_eq!(allows("FUNCTION", body), Some(StoredCalls::ByRow), "{body}");
+        }
+        let sums = "BEGIN LOOP FETCH GROUP NEXT ROW; END LOOP; END";
+        assert_eq!(
+            allows("AGGREGATE FUNCTION", sums),
+            Some(StoredCalls::OnCopies)
+        );
+        assert_eq!(
+            allows("FUNCTION", "RETURN RAND()"),
+            Some(StoredCalls::OnCopies)
+        );
+        let calls = read("FUNCTION", "RETURN (g(x) + e.h(y))").unwrap().calls;
+        assert_eq!(calls, [TableName::new("d", "g"), TableName::new("e", "h")]);
+    }
+
+    #[test]
+    fn tables_and_the_session_keep_it_on_one_shard() {
+        for body in [
+            "RETURN (SELECT COUNT(*) FROM t)",
+            "RETURN TRIM((SELECT a FROM t))",
+            "BEGIN INSERT t VALUES (1); RETURN 1; END",
+            "BEGIN CALL p(); RETURN 1; END",
+            "BEGIN DECLARE a TYPE OF t.a; RETURN 1; END",
+            "BEGIN SET x = 1, time_zone = '+01:00'; RETURN 1; END",
+            "BEGIN SET SESSION sql_mode = ''; RETURN 1; END",
+            "BEGIN SET @@sql_mode = ''; RETURN 1; END",
+            "RETURN @n := @n + 1",
+            "RETURN NEXT VALUE FOR s",
+            "RETURN NEXTVAL(s)",
+            "RETURN CONNECTION_ID()",
+            "RETURN @@port",
+        ] {
+            assert_eq!(read("FUNCTION", body), None, "{body}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Stored functions and sequences that one shard alone can answer for are refused elsewhere, with the reason.
+
+use crate::cluster::{database, error_of};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+async fn with_objects() -> Conn {
+    let (mut c, _db) = database().await;
+    for sql in [
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE lone (id INT PRIMARY KEY)",
+        "INSERT INTO t SELECT seq, seq FROM seq_1_to_8",
+        "CREATE SEQUENCE s",
+        "CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC RETURN x + 1",
+        "CREATE FUNCTION cn() RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM lone)",
+        "CREATE FUNCTION through() RETURNS INT READS SQL DATA RETURN cn() + 1",
+        "CREATE FUNCTION counts() RETURNS INT NO SQL RETURN @n := @n + 1",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    c
+}
+
+#[tokio::test]
+async fn functions_with_tables_or_variables_are_refused_over_several_shards() {
+    let mut c = with_objects().await;
+    for call in ["cn()", "through()", "counts()", "f(cn())", "nowhere()"] {
+        for sql in [
+            format!("SELECT {call} FROM t"),
+            format!("UPDATE t SET v = {call}"),
+            format!("INSERT INTO t SELECT id + 50, {call} FROM t"),
+        ] {
+            let (code, text) = error_of(&mut c, &sql).await;
+            assert!(
+                code == 1235 && text.contains("use no table"),
+                "{sql}: {text}"
+            );
+        }
+    }
+    let copy = "INSERT INTO t SELECT id + ?, f(v) FROM t";
+    c.exec_drop(copy, (100,)).await.unwrap();
+    assert_eq!(c.affected_rows(), 8);
+    let reads = "CREATE OR REPLACE FUNCTION f(x INT) RETURNS INT READS SQL DATA RETURN (SELECT 1 FROM lone)";
+    c.query_drop(reads).await.unwrap();
+    assert_eq!(error_of(&mut c, "SELECT f(v) FROM t").await.0, 1235);
+}
+
+#[tokio::test]
+async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
+    let mut c = with_objects().await;
+    for statement in [
+        "SELECT cn() FROM t WHERE id = @",
+        "SELECT through() FROM t WHERE id = @",
+        "SELECT NEXTVAL(s) FROM t WHERE id = @",
+        "UPDATE t SET v = NEXT VALUE FOR s WHERE id = @",
+        "REPLACE INTO t VALUES (@, cn())",
+    ] {
+        let mut refused = 0;
+        for id in 1..=8 {
+            let sql = statement.replace('@', &id.to_string());
+            if let Err(mysql_async::Error::Server(e)) = c.query_drop(&sql).await {
+                assert!(e.code == 1235 && e.message.contains(" alone"), "{sql}: {e}");
+                refused += 1;
+            }
+        }
+        assert!((1..8).contains(&refused), "{statement}: {refused}");
+    }
+    for id in 1..=8 {
+        let sql = format!("SELECT nowhere() FROM t WHERE id = {id}");
+        assert_eq!(error_of(&mut c, &sql).await.0, 1305);
+    }
+}
