@@ -65,7 +65,7 @@ obstacles! {
     NotJoinedOnKey { left: String, right: String }:
         "{left} and {right} are not joined on their whole sharding keys";
 
-    /// `@a := 1` and the like would be set by each shard; MySQL shards would each warn of SQL_CALC_FOUND_ROWS.
+    /// `@a := 1` and the like would be set by each shard; on MySQL each would warn of SQL_CALC_FOUND_ROWS.
     SessionState: "it sets session state";
 
     /// @@port, VERSION() and the like: several shards would give several values in one answer.

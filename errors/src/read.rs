@@ -99,7 +99,7 @@ area! {
     /// Sessions exclude each other only if all of them ask the same server.
     NamedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "GET_LOCK and the like are kept by one shard, and can stand beside tables of others only in a plain \
-         read outside of a transaction; SELECT GET_LOCK(...) by itself";
+         read outside of a transaction and without shardwright_consistent_read; SELECT GET_LOCK(...) by itself";
 
     /// IS_USED_LOCK() gives a connection to the shard that keeps the lock, which is no session here.
     UsedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -135,7 +135,7 @@ area! {
     /// is possible outside of transactions, and helps where they are only read.
     BesideTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{table} is a temporary table, which cannot be used in this way beside rows of other shards; read it \
-         outside of a transaction, or alone in IN (SELECT ...)";
+         outside of a transaction and without shardwright_consistent_read, or alone in IN (SELECT ...)";
 
     /// The parser's depth and the number of its operators are bounded.
     TooComplex { what: &'static str, max: usize } = ER_NOT_SUPPORTED_YET, Unsupported, No:

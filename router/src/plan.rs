@@ -133,8 +133,8 @@ impl Planned {
         Self::with_calls(ctx, text, lexed, StoredCalls::Unknown)
     }
 
-    /// The same where the stored functions that it calls were looked up. Such a plan serves one execution: the
-    /// catalog does not change with them.
+    /// The same where the stored functions that it calls were looked up. Such a plan serves one execution:
+    /// the catalog does not change with them.
     pub fn with_calls(
         ctx: PlanContext<'_>,
         text: &[u8],

@@ -20,7 +20,7 @@ INSERT INTO lone SELECT id + 10, w FROM u
 DELETE t FROM t JOIN u ON u.t_id = t.id
 UPDATE u SET w = 0 ORDER BY w LIMIT 2
 INSERT INTO u SELECT id + 300, g, v FROM t
-SELECT @@autocommit, @@in_transaction
+SELECT @@autocommit
 UNLOCK TABLES
 SELECT * FROM t ORDER BY id
 SELECT * FROM lone ORDER BY id

@@ -179,13 +179,15 @@ impl Both {
         if script.edits.is_empty() {
             return;
         }
+        // MySQL prepares none of these.
+        let is_control = |sql: &str| !sql.contains(' ') || sql.starts_with("START");
         let tables: Vec<String> = self.theirs.query(TABLES).await.unwrap();
         let rows: Vec<String> = tables
             .iter()
             .map(|t| format!("SELECT * FROM {t}"))
             .collect();
         for (n, sql) in script.edits.iter().chain(&rows).enumerate() {
-            let (prepared, is_sorted) = (n % 2 == 1 && sql.contains(' '), !script::has_order(sql));
+            let (prepared, is_sorted) = (n % 2 == 1 && !is_control(sql), !script::has_order(sql));
             let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, is_sorted).await;
             let ours = see(&mut self.ours, sql, prepared, Params::Empty, is_sorted).await;
             tally.statements.insert(sql.clone());

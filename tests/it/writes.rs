@@ -351,3 +351,27 @@ async fn a_transaction_that_ended_says_so() {
         assert_eq!(code, 1213, "{text}");
     }
 }
+
+#[tokio::test]
+async fn an_upsert_from_columns_of_its_query_is_refused_and_no_mistake() {
+    let (mut c, _db) = database().await;
+    for sql in [
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT, day INT) SHARD BY HASH (id)",
+        "CREATE TABLE u (id INT PRIMARY KEY, w INT, at DATE) SHARD BY HASH (id)",
+        "INSERT INTO t SELECT seq, seq, 1 FROM seq_1_to_6",
+        "INSERT INTO u SELECT id, v, NULL FROM t ON DUPLICATE KEY UPDATE w = VALUES(w), at = at + \
+         INTERVAL 1 DAY",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    for (from, value, code) in [
+        ("t", "v", 1235),
+        ("(SELECT id, v + 1 AS n FROM t) d", "w + `n`", 1235),
+        ("t", "nowhere", 1054),
+    ] {
+        let sql = format!(
+            "INSERT INTO u SELECT id, 1, NULL FROM {from} ON DUPLICATE KEY UPDATE w = {value}"
+        );
+        assert_eq!(error_of(&mut c, &sql).await.0, code, "{sql}");
+    }
+}

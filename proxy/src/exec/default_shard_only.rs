@@ -3,6 +3,7 @@
 
 use super::Run;
 use super::stored_functions::own_lease;
+use crate::session::client_io::ClientIo;
 use crate::session::{Done, Session, Stop};
 use catalog::TableName;
 use errors::ReadError;
@@ -13,18 +14,20 @@ use wire::reply::ErrPacket;
 const NO_FUNCTION: u16 = 1305;
 /// ER_NO_SUCH_TABLE, which a sequence is.
 const NO_TABLE: u16 = 1146;
+/// Bytes of an ERR packet in front of its message: its header, code and SQLSTATE.
+const BEFORE_MESSAGE: usize = 9;
 
-/// Replaces such an error by the reason. `mark` is where the client's queue ended before the statement.
-pub(super) async fn explain(s: &mut Session, done: Done, mark: (usize, u8), run: Run<'_>) -> Done {
-    let err = match &done {
-        Err(Stop::Server(err)) => Some(err),
-        Ok(outcome) => outcome
-            .error
-            .as_deref()
-            .filter(|err| is_queued_alone(s, mark, err)),
-        Err(_) => None,
+/// Replaces such an error by the reason.
+pub(super) async fn explain(s: &mut Session, done: Done, run: Run<'_>) -> Done {
+    let (err, mark) = match &done {
+        Err(Stop::Server(err)) => (Some(err), Some(s.io.mark())),
+        Ok(outcome) => {
+            let err = outcome.error.as_deref();
+            (err, err.and_then(|err| queued_at(&s.io, err)))
+        }
+        Err(_) => (None, None),
     };
-    let Some((name, is_function)) = err.and_then(missing) else {
+    let Some(((name, is_function), mark)) = err.and_then(missing).zip(mark) else {
         return done;
     };
     let Some(home) = run.catalog.default_shard(Some(&name.database)) else {
@@ -42,9 +45,7 @@ pub(super) async fn explain(s: &mut Session, done: Done, mark: (usize, u8), run:
     if !is_there.await.unwrap_or(false) {
         return done;
     }
-    if done.is_ok() {
-        s.io.rewind(mark);
-    }
+    s.io.rewind(mark);
     let kind = if is_function { "function" } else { "sequence" };
     let (object, shard) = (
         format!("the {kind} {name}"),
@@ -53,10 +54,12 @@ pub(super) async fn explain(s: &mut Session, done: Done, mark: (usize, u8), run:
     Err(ReadError::OnDefaultShard { object, shard }.into())
 }
 
-/// True if the error is all of the answer, and has not been sent.
-fn is_queued_alone(s: &Session, mark: (usize, u8), err: &ErrPacket) -> bool {
-    let queued = ErrPacket::decode(s.io.payload_behind(mark));
-    s.io.mark().1 == mark.1.wrapping_add(1) && queued.is_ok_and(|queued| queued == *err)
+/// Where an error begins that ends the client's queue; `None` if it has been sent.
+fn queued_at(io: &ClientIo, err: &ErrPacket) -> Option<(usize, u8)> {
+    let (len, seq) = io.mark();
+    let start = len.checked_sub(wire::HEADER_LEN + BEFORE_MESSAGE + err.message.len())?;
+    let mark = (start, seq.wrapping_sub(1));
+    (ErrPacket::decode(io.payload_behind(mark)).ok()? == *err).then_some(mark)
 }
 
 /// What a server did not find, and true if that is a function.

@@ -40,9 +40,8 @@ pub(crate) async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
 async fn with_stored_objects(s: &mut Session, run: Run<'_>) -> Done {
     let better = stored_functions::plan(s, run).await?;
     let plan = better.as_deref().unwrap_or(run.plan);
-    let mark = s.io.mark();
     let done = by_plan(s, Run { plan, ..run }).await;
-    default_shard_only::explain(s, done, mark, run).await
+    default_shard_only::explain(s, done, run).await
 }
 
 async fn by_plan(s: &mut Session, run: Run<'_>) -> Done {

@@ -28,7 +28,7 @@ use txn::{Gid, TransactionMode};
 pub(crate) struct TransactionChoice {
     /// SET shardwright_transaction_mode.
     pub mode: Option<TransactionMode>,
-    /// SET shardwright_consistent_read: transactions, and reads outside of them, see one moment of all shards.
+    /// SET shardwright_consistent_read: transactions and single reads see one moment of all shards.
     pub consistent_read: bool,
     /// The last transaction that was committed on several shards, or was to be.
     pub last_gid: Option<Gid>,

@@ -189,8 +189,10 @@ impl Merge {
 
     /// True if the format of a DATE_FORMAT decides in each execution whether it can be used.
     pub(super) fn has_formats(&self) -> bool {
-        let is_format = |key: &Key| matches!(key, Key::Hidden(_, by) | Key::Item(_, by) if matches!(by, Comparison::Formatted(_)));
-        self.keys.iter().any(|(key, _)| is_format(key))
+        self.keys.iter().any(|(key, _)| match key {
+            Key::Hidden(_, by) | Key::Item(_, by) => matches!(by, Comparison::Formatted(_)),
+            Key::Position(_) => false,
+        })
     }
 }
 

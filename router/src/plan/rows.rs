@@ -61,9 +61,6 @@ impl Read<'_> {
             .then(|| sql::parse::parse(self.text, body, self.ctx.mode));
         let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
         let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
-        if let (Some(a), StoredCalls::ByRow) = (&mut analysis, self.traits.stored_calls) {
-            a.calls.iter_mut().for_each(Call::take_for_function_of_row);
-        }
         let plan = match (statement, common) {
             (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
             (_, Common::OneShard(s)) if self.goes_whole(statement) => {
@@ -390,6 +387,9 @@ impl Read<'_> {
     fn analyzed(self, statement: &Statement, a: &mut Analysis<'_>) -> Result<Plan, Refusal> {
         if let Some(r) = a.refusal.take() {
             return Err(r);
+        }
+        if self.traits.stored_calls == StoredCalls::ByRow {
+            a.calls.iter_mut().for_each(Call::take_for_function_of_row);
         }
         if let Some(view) = &self.names.whole_view {
             let view = view.to_string();

@@ -9,9 +9,11 @@ use crate::session::{Done, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
 use router::plan::gather::GatherRoute;
 
-/// Rows are read over other connections: these see nothing of a transaction, and wait for its locks.
+/// Rows are read over other connections: these see nothing of a transaction, wait for its locks, and have no
+/// moment in common.
 pub(in crate::exec) fn is_possible(s: &Session) -> bool {
     s.client.settings.autocommit
+        && !s.client.transactions.consistent_read
         && !s.branches.in_transaction()
         && s.branches.locked().next().is_none()
 }
