@@ -99,7 +99,8 @@ area! {
     /// Sessions exclude each other only if all of them ask the same server.
     NamedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "GET_LOCK and the like are kept by one shard, and can stand beside tables of others only in a plain \
-         read outside of a transaction and without shardwright_consistent_read; SELECT GET_LOCK(...) by itself";
+         read outside of a transaction and without shardwright_consistent_read; SELECT GET_LOCK(...) by \
+         itself";
 
     /// IS_USED_LOCK() gives a connection to the shard that keeps the lock, which is no session here.
     UsedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:

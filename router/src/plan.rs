@@ -144,10 +144,7 @@ impl Planned {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
         let names = named(ctx.catalog, ctx.database, text, tokens);
-        let mut traits = traits_of(ctx, (text, tokens), &statement, &names);
-        traits.stored_calls = calls;
-        traits.clock |= calls != StoredCalls::Unknown;
-        traits.non_deterministic |= calls == StoredCalls::OnCopies;
+        let traits = traits_of(ctx, (text, tokens), &statement, &names, calls);
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &names, traits);
         let source = Read {
             ctx,
@@ -196,8 +193,12 @@ fn traits_of(
     (text, tokens): (&[u8], &[Token]),
     statement: &Statement,
     names: &Named,
+    calls: StoredCalls,
 ) -> Traits {
     let mut traits = Traits::of(text, tokens);
+    traits.stored_calls = calls;
+    traits.clock |= calls != StoredCalls::Unknown;
+    traits.non_deterministic |= calls == StoredCalls::OnCopies;
     traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
     if ctx.in_own {
         // DATABASE() is not what a connection would say.
@@ -207,7 +208,7 @@ fn traits_of(
         let triggers = own_triggers::replaced(ctx.database, text, tokens);
         traits.session_values |= !triggers.is_empty();
     }
-    traits.stored_code = stored_code::may_run(ctx, text, tokens, statement, names);
+    traits.stored_code = stored_code::may_run(ctx, (text, tokens), statement, names, calls);
     let reads = matches!(
         statement,
         Statement::Query | Statement::Do | Statement::Explain(_)

@@ -6,6 +6,7 @@
 use crate::analyze::unknown_call::{stored_call, unknown_call};
 use crate::names::{Named, named};
 use crate::plan::PlanContext;
+use crate::stored_function::StoredCalls;
 use catalog::TableId;
 use sql::ident::name_of;
 use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
@@ -28,13 +29,14 @@ fn calls_by_view(ctx: PlanContext<'_>, names: &Named, seen: &mut Vec<TableId>) -
     })
 }
 
-/// True if it may. Everything here errs to that side.
+/// True if it may, functions aside that are known to use their arguments alone. Everything here errs to that
+/// side.
 pub(crate) fn may_run(
     ctx: PlanContext<'_>,
-    text: &[u8],
-    tokens: &[Token],
+    (text, tokens): (&[u8], &[Token]),
     statement: &Statement,
     names: &Named,
+    calls: StoredCalls,
 ) -> bool {
     let (writes, from) = match statement {
         Statement::Call | Statement::SqlExecute => return true,
@@ -57,7 +59,8 @@ pub(crate) fn may_run(
     let triggers = writes && tables.any(|t| !t.definition.triggers.is_empty());
     triggers && has_harmful_trigger(ctx.catalog)
         || calls_by_view(ctx, names, &mut Vec::new())
-        || unknown_call(text, tokens.get(from..).unwrap_or_default(), ctx.flavor).is_some()
+        || calls == StoredCalls::Unknown
+            && unknown_call(text, tokens.get(from..).unwrap_or_default(), ctx.flavor).is_some()
 }
 
 /// True for BEGIN NOT ATOMIC and statements of routines that MariaDB runs outside of them, with a label or

@@ -236,6 +236,7 @@ impl Traits {
             || self.locking
             || self.into_file
             || self.stored_code
+            || self.stored_calls != StoredCalls::Unknown
             || self.diagnostics)
     }
 }

@@ -1,8 +1,8 @@
 //! Stored functions and sequences that one shard alone can answer for are refused elsewhere, with the reason.
 
 use crate::cluster::{database, error_of};
-use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
 
 async fn with_objects() -> Conn {
     let (mut c, _db) = database().await;
@@ -52,7 +52,7 @@ async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
         "SELECT cn() FROM t WHERE id = @",
         "SELECT through() FROM t WHERE id = @",
         "SELECT NEXTVAL(s) FROM t WHERE id = @",
-        "UPDATE t SET v = NEXT VALUE FOR s WHERE id = @",
+        "UPDATE t SET v = NEXTVAL(s) WHERE id = @",
         "REPLACE INTO t VALUES (@, cn())",
     ] {
         let mut refused = 0;
@@ -69,4 +69,27 @@ async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
         let sql = format!("SELECT nowhere() FROM t WHERE id = {id}");
         assert_eq!(error_of(&mut c, &sql).await.0, 1305);
     }
+}
+
+#[tokio::test]
+async fn a_function_of_another_database_keeps_no_connections() {
+    let (mut owner, db) = database().await;
+    let make = "CREATE FUNCTION moment() RETURNS DATETIME(6) NO SQL RETURN NOW(6)";
+    owner.query_drop(make).await.unwrap();
+    let mut c = with_objects().await;
+    let moments: Vec<String> = c
+        .query(format!("SELECT {db}.moment() FROM t"))
+        .await
+        .unwrap();
+    assert_eq!(moments, vec![moments[0].clone(); 8]);
+    let change = format!("UPDATE t SET v = YEAR({db}.moment())");
+    c.query_drop(change).await.unwrap();
+    let id: u64 = c
+        .query_first("SELECT CONNECTION_ID()")
+        .await
+        .unwrap()
+        .unwrap();
+    let sessions: Vec<Row> = c.query("SHOW PROXY SESSIONS").await.unwrap();
+    let own = sessions.iter().find(|s| s.get("Id") == Some(id)).unwrap();
+    assert_eq!(own.get::<String, _>("Pinned").unwrap(), "");
 }

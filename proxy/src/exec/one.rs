@@ -14,6 +14,7 @@ use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{AvailabilityError, WriteError};
 use router::plan::Pin;
+use router::stored_function::StoredCalls;
 use router::{Plan, Traits};
 use shard::ShardError;
 use shard::conn::ServerAnswer;
@@ -261,8 +262,9 @@ pub(super) async fn send(
         }
         match request.queue(branch.conn()?).await {
             Ok(queued) => {
-                let triggers_alone = !traits.stored_code && !traits.changes_nothing;
-                branch.conn()?.expect_code(!triggers_alone);
+                // Our own triggers, and functions that were looked up, only visit their databases.
+                let visits = !traits.changes_nothing || traits.stored_calls != StoredCalls::Unknown;
+                branch.conn()?.expect_code(traits.stored_code || !visits);
                 Ok(queued)
             }
             Err(e) => Err(branches.abort(e).await),

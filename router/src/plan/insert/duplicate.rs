@@ -3,7 +3,6 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::instance::Has;
 use crate::names::Named;
 use crate::plan::Read;
 use crate::traits::is_word;
@@ -77,8 +76,16 @@ pub(in crate::plan) fn column_of_query(
     insert.on_duplicate.as_ref()?;
     let kind = |at: usize| read.tokens.get(at).map(|t| t.kind);
     let is_of_query = |name: &str| {
-        let mut instances = analysis.iter().flat_map(|a| &a.instances);
-        instances.any(|i| i.has_column(name) == Has::Yes)
+        // Derived tables name their columns themselves.
+        let inside = analysis
+            .iter()
+            .flat_map(|a| a.blocks.iter().filter(|b| b.query != Some(0)));
+        let mut aliases = inside.flat_map(|b| &b.items).filter_map(|item| item.alias);
+        let instances = analysis.iter().flat_map(|a| &a.instances);
+        instances
+            .flat_map(|i| &i.column_names)
+            .any(|c| c.is_name(name))
+            || aliases.any(|alias| alias.value.is_name(name))
             || names.tables.iter().any(|t| t.has_column(name))
     };
     let tail = insert.tail as usize..read.tokens.len();
