@@ -79,6 +79,8 @@ pub struct ServerConn {
     state_changed: bool,
     /// The request that is due runs nothing that clients have stored on the server.
     runs_no_code: bool,
+    /// The request that is due is known to leave the session as it is.
+    leaves_session: bool,
     /// The server names every variable that changes.
     names_all_changes: bool,
     /// Statements so far that made something which lives as long as the connection.
@@ -159,6 +161,7 @@ impl ServerConn {
             in_transaction: false,
             state_changed: false,
             runs_no_code: false,
+            leaves_session: false,
             names_all_changes: l.names_all_changes,
             objects_made: 0,
             may_be_untold: 0,
@@ -291,7 +294,8 @@ impl ServerConn {
     /// The flag alone may mean the database, or the transaction on MySQL.
     pub fn note_changes(&mut self, status: u16, state: &[u8]) {
         let runs_no_code = std::mem::take(&mut self.runs_no_code);
-        if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 {
+        let leaves_session = std::mem::take(&mut self.leaves_session);
+        if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 && !leaves_session {
             if runs_no_code
                 && wire::session_state::is_there_and_back(state, self.database.as_deref())
             {
@@ -305,6 +309,12 @@ impl ServerConn {
     /// triggers change nothing of a session, but a server says that it was in their database meanwhile.
     pub fn expect_code(&mut self, may_run: bool) {
         self.runs_no_code = !may_run;
+    }
+
+    /// Notes that the request that was queued last changes nothing of the session. Behind rows, a server
+    /// reports a change without saying which, also if a function was only in another database meanwhile.
+    pub fn expect_no_changes(&mut self) {
+        self.leaves_session = true;
     }
 
     /// True if a statement changed something of the session, and nobody has said what: stored code did, or

@@ -262,9 +262,13 @@ pub(super) async fn send(
         }
         match request.queue(branch.conn()?).await {
             Ok(queued) => {
-                // Our own triggers, and functions that were looked up, only visit their databases.
-                let visits = !traits.changes_nothing || traits.stored_calls != StoredCalls::Unknown;
-                branch.conn()?.expect_code(traits.stored_code || !visits);
+                let triggers_alone = !traits.stored_code && !traits.changes_nothing;
+                let conn = branch.conn()?;
+                conn.expect_code(!triggers_alone);
+                let only_reads = traits.changes_nothing && !traits.writes_user_variables;
+                if only_reads && traits.stored_calls != StoredCalls::Unknown {
+                    conn.expect_no_changes();
+                }
                 Ok(queued)
             }
             Err(e) => Err(branches.abort(e).await),

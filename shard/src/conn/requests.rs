@@ -90,6 +90,8 @@ impl ServerConn {
         // Numbers begin again after 255.
         self.answer_seq = packets as u8;
         self.dirty = true;
+        // That was said of the request before, which may have failed.
+        self.leaves_session = false;
         self.calls.iter_mut().for_each(CallClock::asks);
     }
 
