@@ -511,7 +511,7 @@ async fn copies_of_a_reference_table_do_not_get_a_servers_own_values() {
         &[
             "CREATE TABLE r (id INT PRIMARY KEY, n VARCHAR(99)) SHARD BY REFERENCE",
             "INSERT INTO r VALUES (1, 'x')",
-            "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 1",
+            "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN @@port",
             "UPDATE r SET n = @@sql_mode",
         ],
     )
