@@ -51,6 +51,15 @@ area! {
         "texts of the groups are longer than what servers sort by (max_sort_length); repeat the statement, \
          which runs on copies then";
 
+    /// Whether a server cuts such a sum depends on its plan. Rows of other groups were sent already.
+    LongSum = ER_UNKNOWN_ERROR, Aborted, Statement:
+        "a sum over several shards has more than 65 digits; repeat the statement, which runs on copies then";
+
+    /// Sequences, and stored functions that use tables, are on the default shard of their database.
+    OnDefaultShard { object: String, shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{object} is on shard {shard} alone, and this statement runs where its rows are; get the value with \
+         a statement of its own, as in SELECT ... INTO @value";
+
     /// Statements that are passed on unread go to one shard.
     NotOnOneShard { what: &'static str, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{what} is not supported on {table}, which has rows on several shards; use SELECT, INSERT, \
@@ -90,7 +99,8 @@ area! {
     /// Sessions exclude each other only if all of them ask the same server.
     NamedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "GET_LOCK and the like are kept by one shard, and can stand beside tables of others only in a plain \
-         read outside of a transaction; SELECT GET_LOCK(...) by itself";
+         read outside of a transaction and without shardwright_consistent_read; SELECT GET_LOCK(...) by \
+         itself";
 
     /// IS_USED_LOCK() gives a connection to the shard that keeps the lock, which is no session here.
     UsedLock = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -126,7 +136,7 @@ area! {
     /// is possible outside of transactions, and helps where they are only read.
     BesideTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{table} is a temporary table, which cannot be used in this way beside rows of other shards; read it \
-         outside of a transaction, or alone in IN (SELECT ...)";
+         outside of a transaction and without shardwright_consistent_read, or alone in IN (SELECT ...)";
 
     /// The parser's depth and the number of its operators are bounded.
     TooComplex { what: &'static str, max: usize } = ER_NOT_SUPPORTED_YET, Unsupported, No:

@@ -272,7 +272,8 @@ async fn a_function_without_tables_is_on_every_shard() {
         let sql = format!("SELECT f(id) FROM t WHERE id = {id}");
         assert_eq!(c.query_first::<u8, _>(sql).await.unwrap(), Some(id + 1));
     }
-    assert_eq!(error_of(&mut c, "SELECT SUM(f(id)) FROM t").await.0, 1235);
+    let sum = c.query_first::<u8, _>("SELECT SUM(f(id)) FROM t").await;
+    assert_eq!(sum.unwrap(), Some(27));
     // Whatever a shard has of that name is not what was asked for.
     run(
         &mut shards().await[1],
@@ -427,7 +428,7 @@ async fn copies_of_a_reference_table_do_not_get_a_servers_own_values() {
         &[
             "CREATE TABLE r (id INT PRIMARY KEY, n VARCHAR(99)) SHARD BY REFERENCE",
             "INSERT INTO r VALUES (1, 'x')",
-            "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 1",
+            "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN @@port",
             "UPDATE r SET n = @@sql_mode",
         ],
     )

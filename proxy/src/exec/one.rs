@@ -14,11 +14,15 @@ use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{AvailabilityError, WriteError};
 use router::plan::Pin;
+use router::stored_function::StoredCalls;
 use router::{Plan, Traits};
 use shard::ShardError;
 use shard::conn::ServerAnswer;
 use std::time::Instant;
-use wire::caps::{CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS};
+use wire::caps::{
+    CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS,
+    SERVER_STATUS_IN_TRANS_READONLY,
+};
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 use wire::resultset::ResultSet;
@@ -287,7 +291,12 @@ pub(super) async fn send(
         match request.queue(branch.conn()?).await {
             Ok(queued) => {
                 let triggers_alone = !traits.stored_code && !traits.changes_nothing;
-                branch.conn()?.expect_code(!triggers_alone);
+                let conn = branch.conn()?;
+                conn.expect_code(!triggers_alone);
+                let only_reads = traits.changes_nothing && !traits.writes_user_variables;
+                if only_reads && traits.stored_calls != StoredCalls::Unknown {
+                    conn.expect_no_changes();
+                }
                 Ok(queued)
             }
             Err(e) => Err(branches.abort(e).await),
@@ -323,6 +332,9 @@ pub(crate) async fn relay_on(
     let others = s.branches.others_open(shard);
     if others {
         options.status_set |= SERVER_STATUS_IN_TRANS;
+    }
+    if s.branches.transaction.is_hidden() {
+        options.status_cleared = SERVER_STATUS_IN_TRANS | SERVER_STATUS_IN_TRANS_READONLY;
     }
     // Who has sent parts to several shards watches over them together.
     let watch = match options.deadlock {
