@@ -93,3 +93,26 @@ async fn a_function_of_another_database_keeps_no_connections() {
     let own = sessions.iter().find(|s| s.get("Id") == Some(id)).unwrap();
     assert_eq!(own.get::<String, _>("Pinned").unwrap(), "");
 }
+
+#[tokio::test]
+async fn no_shard_keeps_another_function_of_the_name() {
+    let (mut c, db) = database().await;
+    let reads = "RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM one)";
+    for sql in [
+        "CREATE TABLE one (id INT)",
+        "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 1",
+        &format!("CREATE OR REPLACE FUNCTION f() {reads}"),
+        "CREATE FUNCTION IF NOT EXISTS f() RETURNS INT DETERMINISTIC RETURN 2",
+        "CREATE FUNCTION g() RETURNS INT DETERMINISTIC RETURN 1",
+        "CREATE TABLE g (id INT)",
+        "DROP FUNCTION g",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    let sql = format!("SELECT name FROM mysql.proc WHERE db = '{db}'");
+    let mut names: Vec<String> = Vec::new();
+    for mut shard in crate::objects::shards().await {
+        names.extend(shard.query::<String, _>(&sql).await.unwrap());
+    }
+    assert_eq!(names, ["f"]);
+}

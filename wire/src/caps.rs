@@ -57,14 +57,8 @@ pub const SERVER_MORE_RESULTS_EXISTS: u16 = 8;
 pub const SERVER_STATUS_CURSOR_EXISTS: u16 = 0x40;
 /// The cursor gave its last row.
 pub const SERVER_STATUS_LAST_ROW_SENT: u16 = 0x80;
-/// A database was dropped.
-pub const SERVER_STATUS_DB_DROPPED: u16 = 0x100;
 /// sql_mode has NO_BACKSLASH_ESCAPES.
 pub const SERVER_STATUS_NO_BACKSLASH_ESCAPES: u16 = 0x200;
-/// A query above long_query_time.
-pub const SERVER_QUERY_WAS_SLOW: u16 = 0x800;
-/// The result holds OUT parameters.
-pub const SERVER_PS_OUT_PARAMS: u16 = 0x1000;
 /// A read-only transaction is open.
 pub const SERVER_STATUS_IN_TRANS_READONLY: u16 = 0x2000;
 /// The OK packet has session state information.

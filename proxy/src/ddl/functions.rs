@@ -47,26 +47,32 @@ fn verb(run: Run<'_>) -> Option<Verb> {
 }
 
 impl Change<'_> {
-    /// Does on the other shards what was done to a function on its database's own.
+    /// Does on the other shards what was done to a function on its database's own. One that uses tables is
+    /// there alone: the others must not keep an earlier one of its name.
     pub(super) async fn on_other_shards(
         &mut self,
         name: &ObjectName,
-        home: ShardId,
+        (home, uses_tables): (ShardId, bool),
         run: Run<'_>,
     ) -> Result<(), Stop> {
         let Some(verb) = verb(run) else {
             return Ok(());
         };
-        let full = match name.database {
-            Some(_) => name.clone(),
-            None => ObjectName {
-                database: self.client.database.name().map(str::to_string),
-                name: name.name.clone(),
-            },
-        };
-        let quoted: Vec<_> = full.database.iter().chain([&full.name]).collect();
-        let quoted: Vec<_> = quoted.into_iter().map(|n| quote_name(n)).collect();
+        let database = name.database.as_deref().or(self.client.database.name());
+        let quoted: Vec<_> = database
+            .into_iter()
+            .chain([&*name.name])
+            .map(quote_name)
+            .collect();
         let drop = format!("DROP FUNCTION IF EXISTS {}", quoted.join("."));
+        let mut shards = self.worker.catalog().shard_ids();
+        shards.retain(|s| *s != home);
+        if uses_tables && verb != Verb::Change {
+            for shard in shards {
+                self.run_on(shard, &drop, Ends::WithKill).await?;
+            }
+            return Ok(());
+        }
         let defined = match self.manager_of(home) {
             Some(_) => self.with_definer(run)?,
             None => None,
@@ -77,8 +83,6 @@ impl Change<'_> {
         };
         let sql = defined.as_ref().map_or(run.text, |(_, text)| text);
         let sql = String::from_utf8_lossy(sql).into_owned();
-        let mut shards = self.worker.catalog().shard_ids();
-        shards.retain(|s| *s != home);
         let mut done = vec![home];
         for shard in shards {
             let ready = match &defined {

@@ -2,6 +2,8 @@
 
 use super::{Change, answer, triggers};
 use crate::exec::{Run, one, transaction};
+use crate::session::diagnostics::Diagnostics;
+use crate::session::outcome::Conditions;
 use crate::session::{Done, Session};
 use catalog::{Placement, Table};
 use errors::{ClientError, DdlError};
@@ -47,21 +49,32 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
     if tables.is_empty() {
         change.drop_unknown_trigger(name, home, run).await?;
     }
+    let uses_tables = common != Common::Nothing;
     let Some(manager) = change.manager_of(home) else {
         let done = one::run(s, home, None, run).await?;
         let mut change = Change::of(s);
-        if done.error.is_none() && common == Common::Nothing {
-            change.on_other_shards(name, home, run).await?;
+        let was_there = matches!(&done.conditions, Conditions::Known(said) if existed(said));
+        if done.error.is_none() && !was_there {
+            change
+                .on_other_shards(name, (home, uses_tables), run)
+                .await?;
         }
         change.read_again(&tables).await;
         return Ok(done);
     };
     let (ok, mut warnings) = change.define(&manager, home, name, run).await?;
     let mut change = Change::of(s);
-    if common == Common::Nothing {
-        change.on_other_shards(name, home, run).await?;
+    if !existed(&warnings) {
+        change
+            .on_other_shards(name, (home, uses_tables), run)
+            .await?;
     }
     change.read_again(&tables).await;
     warnings.add(change.notes);
     Ok(answer(s, ok, warnings, run))
+}
+
+/// True if IF NOT EXISTS has left a routine as it was (ER_SP_ALREADY_EXISTS).
+fn existed(said: &Diagnostics) -> bool {
+    said.conditions.iter().any(|(_, code, _)| code == "1304")
 }

@@ -23,11 +23,6 @@ impl ServerConn {
         }
     }
 
-    /// Ends a thread and its connection.
-    pub async fn kill_connection(&mut self, thread_id: u32) -> Result<(), ShardError> {
-        self.kill(&format!("KILL CONNECTION {thread_id}")).await
-    }
-
     async fn kill(&mut self, sql: &str) -> Result<(), ShardError> {
         let limit = self.timeouts().kill();
         match self.run_within(sql, limit).await {
