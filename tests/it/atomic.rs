@@ -1,17 +1,24 @@
 //! Transactions over several shards are there on all of them or on none: with a proxy, a shard or a message
 //! lost at each step of COMMIT, and whatever the client was told.
 //!
-//! More rounds: SHARDWRIGHT_ATOMIC_ROUNDS=100.
+//! More rounds: SHARDWRIGHT_ATOMIC_ROUNDS=100. Histories for Elle: SHARDWRIGHT_HISTORIES=folder.
 
 #![allow(clippy::await_holding_lock)] // each test has a thread of its own to wait on
 
 mod appends;
-mod bed;
+pub mod bed;
+mod edn;
+pub mod facts;
+mod full_disk;
 mod history;
-mod line;
+pub mod line;
 mod losses;
+mod registers;
+mod resolution;
+mod retention;
 mod tpcc;
 mod transfers;
+mod upgrade;
 
 use crate::cluster::{connect_as, error_of};
 use bed::{Bed, keys};
@@ -27,6 +34,22 @@ const SETTLED: Duration = Duration::from_secs(20);
 
 /// How long a request may be on its way whose sender is dead.
 const ON_ITS_WAY: Duration = Duration::from_millis(300);
+
+/// Waits until a query returns this number.
+pub async fn comes_to(c: &mut Conn, sql: &str, wanted: i64) {
+    let until = std::time::Instant::now() + SETTLED;
+    loop {
+        let found: Option<i64> = c.query_first(sql).await.unwrap();
+        if found == Some(wanted) {
+            return;
+        }
+        assert!(
+            std::time::Instant::now() < until,
+            "{sql}: {found:?}, not {wanted}"
+        );
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
 
 fn rounds() -> u32 {
     let rounds = std::env::var("SHARDWRIGHT_ATOMIC_ROUNDS");

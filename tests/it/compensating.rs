@@ -374,6 +374,38 @@ async fn a_transaction_keeps_no_more_than_can_be_undone_in_time() {
 }
 
 #[tokio::test]
+async fn bytes_and_seconds_are_limited_too() {
+    let [native, _] = verifiers("pw");
+    for (limit, value) in [("undo_bytes_max", 2_000), ("undo_open_s_max", 2)] {
+        let settings = format!(
+            "[transactions]\nmode = \"compensating\"\n{limit} = {value}\n\
+             [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
+        );
+        let proxy = Configured::start(limit, &servers_of(cluster(), 2), &settings);
+        let mut c = connect_as(proxy.port, "app", "pw").await;
+        let rows: Vec<String> = (1..=100)
+            .map(|id| format!("({id}, REPEAT('x', 200))"))
+            .collect();
+        let all = [
+            &format!("CREATE DATABASE {limit}"),
+            &format!("USE {limit}"),
+            "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(200)) SHARD BY HASH (id)",
+            "BEGIN",
+            &format!("INSERT INTO t VALUES {}", rows.join(", ")),
+        ];
+        run(&mut c, &all).await;
+        if limit == "undo_open_s_max" {
+            tokio::time::sleep(Duration::from_secs(value)).await;
+        }
+        let (code, text) = error_of(&mut c, "DELETE FROM t").await;
+        assert!(code == 1235 && text.contains(limit), "{text}");
+        // Nothing of the refused statement stays, and the next transaction begins anew.
+        run(&mut c, &["COMMIT", "DELETE FROM t WHERE id <= 10"]).await;
+        assert_eq!(number(&mut c, "SELECT COUNT(*) FROM t").await, Some(90));
+    }
+}
+
+#[tokio::test]
 async fn who_has_replicas_is_served_without_xa() {
     let cluster = Cluster::start("replicated", 2, &[]);
     let mut c = connect(cluster.port).await;

@@ -1,6 +1,8 @@
 //! What each isolation level promises over several shards, by the names of the anomalies, as in
 //! docs/transactions.md. An anomaly that can happen is shown too, so that the table there stays true.
+//! What differs between the modes, while a COMMIT is on its way, is in `aborted/anomalies.rs`.
 
+use crate::aborted::{MODES, two_sessions};
 use crate::cluster::{connect, database, error_of, shared};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -10,15 +12,10 @@ use std::time::Duration;
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-/// Two sessions of a new database with a row on each shard.
-async fn two_sessions() -> [Conn; 2] {
-    let (mut a, db) = database().await;
-    let mut b = connect(shared().port).await;
-    run(&mut b, &[&format!("USE {db}")]).await;
-    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY LIST (id) \
-        (PARTITION one VALUES IN (1, 10) ON s1, PARTITION two VALUES IN (2, 20) ON s2)";
-    run(&mut a, &[table, "INSERT INTO t VALUES (1, 0), (2, 0)"]).await;
-    [a, b]
+/// Each of these with each mode.
+fn in_each_mode<T: Copy>(all: &[T]) -> Vec<(&'static str, T)> {
+    let of_mode = |mode| all.iter().map(move |one| (mode, *one));
+    MODES.into_iter().flat_map(of_mode).collect()
 }
 
 async fn run(c: &mut Conn, list: &[&str]) {
@@ -47,9 +44,9 @@ async fn sum(c: &mut Conn) -> u32 {
 }
 
 #[tokio::test]
-async fn dirty_reads_and_dirty_writes_never_happen() {
-    for level in &LEVELS[..2] {
-        let [mut a, mut b] = two_sessions().await;
+async fn nothing_is_read_or_overwritten_before_commit() {
+    for (mode, level) in in_each_mode(&LEVELS[..2]) {
+        let [mut a, mut b] = two_sessions(mode).await;
         run(&mut a, &["BEGIN", "UPDATE t SET v = 1"]).await;
         begin(&mut b, level).await;
         assert_eq!(
@@ -68,8 +65,8 @@ async fn dirty_reads_and_dirty_writes_never_happen() {
 
 #[tokio::test]
 async fn reads_repeat_and_phantoms_stay_away_from_repeatable_read_on() {
-    for (level, after) in [("READ COMMITTED", 12), ("REPEATABLE READ", 0)] {
-        let [mut a, mut b] = two_sessions().await;
+    for (mode, (level, after)) in in_each_mode(&[("READ COMMITTED", 12), ("REPEATABLE READ", 0)]) {
+        let [mut a, mut b] = two_sessions(mode).await;
         begin(&mut a, level).await;
         assert_eq!(sum(&mut a).await, 0);
         // A changed row on each shard, and a new one.
@@ -86,15 +83,21 @@ async fn reads_repeat_and_phantoms_stay_away_from_repeatable_read_on() {
 
 #[tokio::test]
 async fn read_skew_over_shards_needs_a_snapshot_or_serializable() {
+    for mode in MODES {
+        read_skew(mode).await;
+    }
+}
+
+async fn read_skew(mode: &str) {
     // A transaction begins to see a shard as it is when it first reads there.
     for (level, skewed) in [("READ COMMITTED", true), ("REPEATABLE READ", true)] {
-        let [mut a, mut b] = two_sessions().await;
+        let [mut a, mut b] = two_sessions(mode).await;
         begin(&mut a, level).await;
         assert_eq!(value(&mut a, 1).await, 0);
         run(&mut b, &["UPDATE t SET v = 1"]).await;
         assert_eq!(value(&mut a, 2).await == 1, skewed, "{level}");
     }
-    let [mut a, mut b] = two_sessions().await;
+    let [mut a, mut b] = two_sessions(mode).await;
     run(&mut a, &["START TRANSACTION WITH CONSISTENT SNAPSHOT"]).await;
     run(&mut b, &["UPDATE t SET v = 1"]).await;
     assert_eq!((value(&mut a, 1).await, value(&mut a, 2).await), (0, 0));
@@ -107,8 +110,8 @@ async fn read_skew_over_shards_needs_a_snapshot_or_serializable() {
 }
 
 /// Both read both rows, then each writes what it says. How many were ended with 1213.
-async fn both_write(level: &str, writes: [&str; 2]) -> (usize, [u32; 2]) {
-    let [mut a, mut b] = two_sessions().await;
+async fn both_write(mode: &str, level: &str, writes: [&str; 2]) -> (usize, [u32; 2]) {
+    let [mut a, mut b] = two_sessions(mode).await;
     for c in [&mut a, &mut b] {
         begin(c, level).await;
         assert_eq!(value(c, 1).await + value(c, 2).await, 0);
@@ -145,22 +148,22 @@ async fn write_skew_and_lost_updates_need_serializable_or_for_update() {
         "UPDATE t SET v = 0 + 1 WHERE id = 1",
         "UPDATE t SET v = 0 + 2 WHERE id = 1",
     ];
-    for level in LEVELS {
+    for (mode, level) in in_each_mode(&LEVELS) {
         let happens = level != "SERIALIZABLE";
-        let (ended, values) = both_write(level, skew).await;
+        let (ended, values) = both_write(mode, level, skew).await;
         assert_eq!(
             (ended, values == [1, 1]),
             (usize::from(!happens), happens),
             "{level}"
         );
-        let (ended, values) = both_write(level, lost).await;
+        let (ended, values) = both_write(mode, level, lost).await;
         assert_eq!(ended, usize::from(!happens), "{level}: {values:?}");
     }
 }
 
 #[tokio::test]
 async fn a_read_only_transaction_writes_nowhere_and_ddl_commits_everywhere() {
-    let [mut a, mut b] = two_sessions().await;
+    let [mut a, mut b] = two_sessions("auto").await;
     run(&mut a, &["SET TRANSACTION READ ONLY", "BEGIN"]).await;
     assert_eq!(sum(&mut a).await, 0);
     let writes = [

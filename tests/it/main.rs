@@ -3,6 +3,7 @@
 // Nothing of a test is public: here `pub` says that other files of it use something.
 #![allow(unreachable_pub)]
 
+mod aborted;
 mod accounts;
 mod admin;
 mod admin_tls;

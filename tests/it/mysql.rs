@@ -2,6 +2,8 @@
 //! SHARDWRIGHT_MYSQL=DIR and the feature mysql-server (`make test-mysql` does all three). Without the
 //! feature this is no test, so that nobody takes what was not run for a pass.
 
+mod recovery;
+
 use crate::cluster::{connect, connect_as, free_port};
 use crate::compare::{self, Pair};
 use crate::configured::{Configured, Server};
@@ -15,14 +17,15 @@ use std::time::{Duration, Instant};
 struct MySql {
     port: u16,
     pid: i32,
+    /// Its folder; the files beside it have its name.
+    data: PathBuf,
 }
 
 impl MySql {
     /// Started with these options too.
     async fn start(dir: &Path, options: &[&str]) -> MySql {
-        let root = std::env::var_os("SHARDWRIGHT_MYSQL").map(PathBuf::from);
-        let root = root.expect("SHARDWRIGHT_MYSQL names the folder of a MySQL server");
-        let server = Self::run(&root, dir, options);
+        let port = free_port();
+        let server = Self::run(dir.join(format!("mysql-{port}")), port, options);
         let mut c = connect(server.port).await;
         let user = format!("'sw'@'%' IDENTIFIED WITH caching_sha2_password BY '{SHARD_PASSWORD}'");
         c.query_drop(format!("CREATE USER {user}")).await.unwrap();
@@ -34,12 +37,21 @@ impl MySql {
         server
     }
 
-    fn run(root: &Path, dir: &Path, options: &[&str]) -> MySql {
-        let port = free_port();
+    /// Kills it, and starts it again over the same data on another port.
+    fn kill_and_start(self) -> MySql {
+        let data = self.data.clone();
+        drop(self);
+        std::fs::remove_file(data.with_extension("pid")).unwrap();
+        Self::run(data, free_port(), &[])
+    }
+
+    fn run(data: PathBuf, port: u16, options: &[&str]) -> MySql {
+        let root = std::env::var_os("SHARDWRIGHT_MYSQL").map(PathBuf::from);
+        let root = root.expect("SHARDWRIGHT_MYSQL names the folder of a MySQL server");
         let out = Command::new("tests/servers/mysql.sh")
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .arg("start")
-            .args([root, &dir.join(format!("mysql-{port}"))])
+            .args([&root, &data])
             .arg(port.to_string())
             .args(options)
             .output()
@@ -51,7 +63,7 @@ impl MySql {
                 String::from_utf8_lossy(&out.stderr)
             )
         });
-        MySql { port, pid }
+        MySql { port, pid, data }
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod interrupted;
 mod scenarios;
-mod twins;
+pub mod twins;
 
 use crate::cluster::Cluster;
 use mysql_async::prelude::Queryable;

@@ -149,7 +149,7 @@ async fn parameters_stand_anywhere() {
 }
 
 /// A connection whose client sends a file.
-async fn sender(port: u16, file: &Path) -> Conn {
+pub async fn sender(port: u16, file: &Path) -> Conn {
     let opts = OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")
         .tcp_port(port)

@@ -130,7 +130,7 @@ impl Recovering {
             self.board.prepared.store(count as u64, Ordering::Relaxed);
             let oldest = oldest.as_millis() as u64;
             self.board.oldest_ms.store(oldest, Ordering::Relaxed);
-            if all_listed && forgot.elapsed() > FORGET_EVERY {
+            if all_listed && forgot.elapsed() > FORGET_EVERY.min(self.config.decisions_kept()) {
                 self.forget(&catalog, &mut conns, &recovery).await;
                 forgot = Instant::now();
             }

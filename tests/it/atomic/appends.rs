@@ -1,12 +1,14 @@
-//! Clients append to lists on two shards and read them, while proxies die; then there must be an order in
-//! which the transactions could have run one after the other.
+//! Clients append to lists on several shards and read them, while proxies die; then there must be an order in
+//! which the transactions could have run one after the other. Without XA that holds once the values
+//! are taken out that were never committed: others may have read them, and appended behind them.
 
 use super::bed::log_in;
 use super::history::{End, Lists, Op, Txn, anomalies};
-use super::{Act, Bed, SETTLED, Trap, rounds};
+use super::losses::after;
+use super::{Bed, Trap, edn, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 const CLIENTS: u64 = 5;
 const LISTS: u32 = 8;
@@ -85,13 +87,7 @@ async fn client(port: u16, number: u64) -> Vec<Txn> {
             Err(e) => Err((e, false)),
         };
         let is_lost = matches!(&done, Err((e, _)) if !matches!(e, Error::Server(_)));
-        let end = match done {
-            Ok(()) => End::Committed,
-            // ER_ERROR_DURING_COMMIT: in doubt, or the only shard that was changed did not answer.
-            Err((Error::Server(e), _)) if e.code != 1180 => End::Aborted,
-            Err((_, true)) => End::Unknown,
-            Err((_, false)) => End::Aborted,
-        };
+        let end = End::of(done);
         history.push(Txn { ops, end });
         if is_lost || end != End::Committed && c.query_drop("ROLLBACK").await.is_err() {
             break;
@@ -100,58 +96,93 @@ async fn client(port: u16, number: u64) -> Vec<Txn> {
     history
 }
 
-async fn lists(bed: &mut Bed) -> Lists {
-    bed.settled().await;
-    let mut all = Lists::new();
-    for shard in &mut bed.behind {
-        let rows: Vec<(u32, String)> = shard
-            .query("SELECT k, v FROM bank.lists FOR UPDATE")
-            .await
-            .unwrap();
-        all.extend(rows.into_iter().map(|(k, v)| (k, list(&v))));
+/// Takes out of lists and reads what transactions appended that did not commit; how many reads had some.
+/// In the lists that may only be the values of branches that wait for a person.
+fn without_aborted(history: &mut [Txn], lists: &mut Lists, blocked: &[String]) -> usize {
+    let blocked: BTreeSet<u64> = blocked.iter().filter_map(|v| list(v).pop()).collect();
+    for list in lists.values_mut() {
+        list.retain(|v| !blocked.contains(v));
     }
-    all
+    let unacknowledged = history.iter().filter(|t| t.end != End::Committed);
+    let aborted = unacknowledged
+        .flat_map(|t| &t.ops)
+        .filter_map(|op| match op {
+            Op::Append(k, v) if !lists[k].contains(v) => Some(*v),
+            _ => None,
+        });
+    let (aborted, mut reads): (BTreeSet<u64>, _) = (aborted.collect(), 0);
+    for op in history.iter_mut().flat_map(|t| &mut t.ops) {
+        if let Op::Read(_, seen) = op {
+            reads += usize::from(seen.iter().any(|v| aborted.contains(v)));
+            seen.retain(|v| !aborted.contains(v));
+        }
+    }
+    reads
 }
 
-async fn append(mut bed: Bed, losses: &[Act]) {
+async fn append(mut bed: Bed) {
     let rows: Vec<String> = (0..LISTS).map(|k| format!("({k}, '')")).collect();
     let table = "CREATE TABLE lists (k INT PRIMARY KEY, v LONGTEXT NOT NULL) SHARD BY HASH (k)";
     let fill = format!("INSERT INTO lists VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
-    let (stays, mut history, mut number) = (bed.proxy(), Vec::new(), 0);
-    for round in 0..rounds() as usize {
+    let (stays, mut history) = (bed.proxy(), Vec::new());
+    for round in 0..rounds() {
         let dies = bed.proxy();
-        let act = match losses[round % losses.len()] {
-            Act::KillBefore(_) => Act::KillBefore(dies.pid()),
-            Act::KillAfter(_) => Act::KillAfter(dies.pid()),
-            act => act,
-        };
-        let (text, after) = (bed.steps()[round % 3], 5 + round as u32 % 11);
-        let _keeps_ports = bed.arm([Trap { text, after, act }]);
+        let act = Bed::fault([1, 0, 3, 2][round as usize % 4], &dies);
+        let text = bed.steps()[round as usize % 3];
+        let after = after(text, round % 2);
         let clients = (0..CLIENTS).map(|n| {
             let port = if n % 2 == 0 { dies.port } else { stays.port };
-            tokio::spawn(client(port, number + n + 1))
+            client(port, u64::from(round) * CLIENTS + n + 1)
         });
-        let clients: Vec<_> = clients.collect();
-        number += CLIENTS;
-        for client in clients {
-            history.extend(client.await.unwrap());
-        }
-        assert!(bed.traps.sprung(Duration::ZERO).await);
+        history.extend(bed.run(Trap { text, after, act }, clients).await.concat());
     }
-    let lists = tokio::time::timeout(2 * SETTLED, lists(&mut bed))
-        .await
-        .unwrap();
+    let (rows, blocked) = bed.rows_and_blocked("lists").await;
+    let mut lists: Lists = rows.into_iter().map(|(k, v)| (k, list(&v))).collect();
     let committed = history.iter().filter(|t| t.end == End::Committed).count();
     assert!(committed > 20, "{committed} of {}", history.len());
+    let as_it_was = edn::text(&history, &lists);
+    if bed.mode == "compensating" {
+        let reads = without_aborted(&mut history, &mut lists, &blocked);
+        println!(
+            "aborted reads (G1a): {reads}; blocked appends: {}",
+            blocked.len()
+        );
+    }
     let found = anomalies(&history, &lists);
-    assert!(found.is_empty(), "{}", found.join("\n"));
+    let file = edn::export(
+        &format!("appends-{}", bed.mode),
+        &as_it_was,
+        !found.is_empty(),
+    );
+    assert!(found.is_empty(), "{}\nhistory: {file:?}", found.join("\n"));
     drop(stays);
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_have_an_order_while_proxies_die() {
-    let losses = [Act::KillAfter(0), Act::KillBefore(0), Act::LoseAnswer];
-    append(Bed::new("appends", "xa").await, &losses).await;
+    append(Bed::new("appends", "xa").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn committed_transactions_have_an_order_without_xa() {
+    append(Bed::new("appends-undone", "compensating").await).await;
+}
+
+#[test]
+fn an_aborted_value_may_stay_only_where_its_branch_is_blocked() {
+    let found = |blocked: &[String]| {
+        let txn = |op, end| Txn { ops: vec![op], end };
+        let mut history = [
+            txn(Op::Append(1, 7), End::Aborted),
+            txn(Op::Append(1, 8), End::Committed),
+            txn(Op::Read(1, vec![7, 8]), End::Committed),
+        ];
+        let mut lists = Lists::from([(1, vec![7, 8])]);
+        without_aborted(&mut history, &mut lists, blocked);
+        anomalies(&history, &lists).join("\n")
+    };
+    assert_eq!(found(&["7,".to_string()]), "");
+    assert!(found(&[]).contains("was refused, and is there"));
 }

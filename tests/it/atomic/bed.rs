@@ -1,6 +1,6 @@
-//! Two shards behind lines that a test can stop, a metadata service, and proxies that come and go.
+//! Shards behind lines that a test can stop, a metadata service, and proxies that come and go.
 
-use super::line::{Trap, Traps};
+use super::line::{Act, Trap, Traps};
 use super::{ON_ITS_WAY, SETTLED};
 use crate::cluster::{Cluster, STARTING, connect_as, try_connect};
 use crate::configured::{Configured, servers_of, verifiers};
@@ -13,14 +13,18 @@ use std::collections::BTreeSet;
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
+/// Settings of a proxy that recovers without much patience.
+pub const QUICK: &str =
+    "recovery_interval_ms = 50\nrecovery_patience_ms = 300\ndecision_wait_ms = 3000\n";
+
 pub struct Bed {
     pub cluster: Cluster,
     pub traps: Traps,
     pub dir: Folder,
     /// Past the proxies.
-    pub behind: [Conn; 2],
+    pub behind: Vec<Conn>,
     /// A key of table `moves` on each shard.
-    pub keys: [u32; 2],
+    pub keys: Vec<u32>,
     pub proxies: u32,
     pub servers: Vec<Victim>,
     pub ports: Vec<u16>,
@@ -39,15 +43,20 @@ pub async fn log_in(port: u16) -> Option<Conn> {
 
 impl Bed {
     pub async fn new(name: &str, mode: &'static str) -> Bed {
-        let cluster = Cluster::start(name, 2, &["--meta", "1"]);
+        Bed::with(name, mode, 2, &[]).await
+    }
+
+    /// With so many shards, and more arguments of the quickstart.
+    pub async fn with(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Bed {
+        let cluster = Cluster::start(name, shards, &[&["--meta", "1"], more].concat());
         let (traps, mut behind) = (Traps::default(), Vec::new());
         let mut c = crate::cluster::connect(cluster.port).await;
         c.query_drop("CREATE DATABASE bank").await.unwrap();
         c.query_drop("USE bank").await.unwrap();
         let table = "CREATE TABLE moves (k INT, tx BIGINT, PRIMARY KEY (k, tx)) SHARD BY HASH (k)";
         c.query_drop(table).await.unwrap();
-        let keys = keys(&mut c).await;
-        for (n, server) in servers_of(&cluster, 2).iter().enumerate() {
+        let keys = keys_of(&mut c, shards).await;
+        for (n, server) in servers_of(&cluster, shards).iter().enumerate() {
             behind.push(connect_as(server.port, "root", "").await);
             let name = format!("s{}", n + 1);
             let pid_file = cluster.dir.join(format!("shards/{name}/pid"));
@@ -71,9 +80,12 @@ impl Bed {
             assert!(Instant::now() < until, "{e}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        let behind = behind.try_into().ok().unwrap();
-        let servers = ["s1", "s2"].map(|s| Victim::of(&cluster, s)).into();
-        let ports = servers_of(&cluster, 2).iter().map(|s| s.port).collect();
+        let servers = (1..=shards).map(|n| Victim::of(&cluster, &format!("s{n}")));
+        let servers = servers.collect();
+        let ports = servers_of(&cluster, shards)
+            .iter()
+            .map(|s| s.port)
+            .collect();
         Bed {
             servers,
             ports,
@@ -110,6 +122,11 @@ impl Bed {
 
     /// One more proxy, quick to recover what others leave.
     pub fn proxy(&mut self) -> Configured {
+        self.proxy_with(QUICK)
+    }
+
+    /// One more proxy with these lines in `[transactions]`.
+    pub fn proxy_with(&mut self, settings: &str) -> Configured {
         self.proxies += 1;
         let name = format!("p{}", self.proxies);
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
@@ -123,12 +140,10 @@ impl Bed {
         );
         let [native, _] = verifiers("pw");
         let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-        let quick = "[transactions]\nrecovery_interval_ms = 50\nrecovery_patience_ms = 300\n\
-                     decision_wait_ms = 3000\n";
-        let quick = format!("{quick}mode = \"{}\"\n", self.mode);
-        let mut servers = servers_of(&self.cluster, 2);
+        let settings = format!("[transactions]\n{settings}mode = \"{}\"\n", self.mode);
+        let mut servers = servers_of(&self.cluster, self.ports.len() as u16);
         servers.iter_mut().for_each(|s| s.manages = true);
-        Configured::start_with(&name, &servers, &format!("{quick}{users}"), &meta)
+        Configured::start_with(&name, &servers, &format!("{settings}{users}"), &meta)
     }
 
     /// What a proxy sends at each step of COMMIT.
@@ -143,26 +158,101 @@ impl Bed {
         }
     }
 
+    /// One of the faults that end a connection or a process, by a number; `proxy` is the one that may die.
+    pub fn fault(n: u32, proxy: &Configured) -> Act {
+        match n % 6 {
+            0 => Act::KillBefore(proxy.pid()),
+            1 => Act::KillAfter(proxy.pid()),
+            2 => Act::LoseRequest,
+            3 => Act::LoseAnswer,
+            4 => Act::KillServerBefore,
+            _ => Act::KillServerAfter,
+        }
+    }
+
+    /// Runs clients until the trap has sprung and all are done; what each returns. A server that the trap
+    /// kills is started again.
+    pub async fn run<T: Send + 'static>(
+        &mut self,
+        trap: Trap,
+        clients: impl Iterator<Item = impl Future<Output = T> + Send + 'static>,
+    ) -> Vec<T> {
+        let (what, act) = (format!("{trap:?}"), trap.act);
+        let keeps_ports = self.arm([trap]);
+        let clients: Vec<_> = clients.map(tokio::spawn).collect();
+        // One that never springs tests nothing.
+        assert!(self.traps.sprung(SETTLED).await, "{what} did not spring");
+        if act.kills_server() {
+            self.start_dead_servers().await;
+        }
+        drop(keeps_ports);
+        let mut results = Vec::new();
+        for client in clients {
+            results.push(client.await.unwrap());
+        }
+        results
+    }
+
     /// Waits until no branch is prepared and no row locked; the transactions that each shard has.
-    pub async fn settled(&mut self) -> [BTreeSet<u64>; 2] {
+    pub async fn settled(&mut self) -> Vec<BTreeSet<u64>> {
+        self.wait_for_branches("TRUE").await;
+        let mut there = Vec::new();
+        for shard in &mut self.behind {
+            // Behind the locks of connections that are being rolled back.
+            let sql = "SELECT tx FROM bank.moves FOR UPDATE";
+            there.push(BTreeSet::from_iter(
+                shard.query::<u64, _>(sql).await.unwrap(),
+            ));
+        }
+        there
+    }
+
+    /// Waits until no branch is left but those that wait for a person.
+    pub async fn settled_or_blocked(&mut self) {
+        self.wait_for_branches("obstacle IS NULL").await;
+    }
+
+    async fn wait_for_branches(&mut self, provisional: &str) {
         let (until, mut quiet_since) = (Instant::now() + SETTLED, Instant::now());
         // What a dead proxy has sent may be on its way to its server still.
         while quiet_since.elapsed() < ON_ITS_WAY {
             for shard in &mut self.behind {
-                if !prepared(shard).await.is_empty() {
-                    assert!(Instant::now() < until, "branches are still prepared");
+                let left = waiting(shard, provisional).await;
+                if !left.is_empty() {
+                    assert!(Instant::now() < until, "branches still wait: {left:?}");
                     quiet_since = Instant::now();
                 }
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        let mut there = [BTreeSet::new(), BTreeSet::new()];
-        for (shard, there) in self.behind.iter_mut().zip(&mut there) {
-            // Behind the locks of connections that are being rolled back.
-            let sql = "SELECT tx FROM bank.moves FOR UPDATE";
-            there.extend(shard.query::<u64, _>(sql).await.unwrap());
+    }
+
+    /// Of all shards: the rows `(k, v)` of a table, and the values of `v` that blocked branches have written.
+    pub async fn rows_and_blocked(&mut self, table: &str) -> (Vec<(u32, String)>, Vec<String>) {
+        self.settled_or_blocked().await;
+        let (mut rows, mut blocked) = (Vec::new(), Vec::new());
+        for shard in &mut self.behind {
+            // Waits for connections that are being rolled back.
+            let all = format!("SELECT k, v FROM bank.{table}");
+            shard.query_drop(format!("{all} FOR UPDATE")).await.unwrap();
+            let images = format!(
+                "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_COMMENT LIKE '% bank.{table}'"
+            );
+            let images: Option<String> = shard.query_first(images).await.unwrap();
+            // A blocked branch is tried again, and may be undone between two reads.
+            let begin = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
+            shard.query_drop(begin).await.unwrap();
+            rows.extend(shard.query::<(u32, String), _>(all).await.unwrap());
+            if let Some(images) = images {
+                let sql = format!(
+                    "SELECT v FROM shardwright_sys.{images} JOIN shardwright_sys.provisional \
+                     ON gid = undo_gid WHERE undo_op = 'after'"
+                );
+                blocked.extend(shard.query::<String, _>(sql).await.unwrap());
+            }
+            shard.query_drop("COMMIT").await.unwrap();
         }
-        there
+        (rows, blocked)
     }
 
     /// Servers that a trap has killed run again when this returns.
@@ -195,22 +285,27 @@ impl Bed {
     }
 }
 
-/// Branches that wait for their home.
-async fn prepared(shard: &mut Conn) -> Vec<mysql_async::Row> {
+/// Branches that wait for their home: prepared ones, and provisional ones that meet a condition.
+pub async fn waiting(shard: &mut Conn, provisional: &str) -> Vec<mysql_async::Row> {
     let mut waiting: Vec<mysql_async::Row> = shard.query("XA RECOVER").await.unwrap();
-    let provisional = shard.query("SELECT gid FROM shardwright_sys.provisional");
-    waiting.extend(provisional.await.unwrap());
+    let sql =
+        format!("SELECT HEX(gid), obstacle FROM shardwright_sys.provisional WHERE {provisional}");
+    waiting.extend(shard.query(sql).await.unwrap());
     waiting
 }
 
-/// A key of table `moves` on each shard.
+/// A key of table `moves` on each of two shards.
 pub async fn keys(c: &mut Conn) -> [u32; 2] {
-    let mut out = [0, 0];
+    keys_of(c, 2).await.try_into().unwrap()
+}
+
+async fn keys_of(c: &mut Conn, shards: u16) -> Vec<u32> {
+    let mut out = vec![0; usize::from(shards)];
     for k in 1..50 {
         let sql = format!("EXPLAIN SHARD SELECT * FROM moves WHERE k = {k}");
         let lines: Vec<(String, String)> = c.query(sql).await.unwrap();
-        let shard = lines.iter().find(|(name, _)| name == "shards").unwrap();
-        out[usize::from(shard.1 != "s1")] = k;
+        let (_, shard) = lines.iter().find(|(name, _)| name == "shards").unwrap();
+        out[shard[1..].parse::<usize>().unwrap() - 1] = k;
     }
     assert!(out.iter().all(|k| *k > 0));
     out

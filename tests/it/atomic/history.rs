@@ -21,6 +21,19 @@ pub enum End {
     Unknown,
 }
 
+impl End {
+    /// From the answer to a transaction; an error comes with whether COMMIT got it.
+    pub fn of(done: Result<(), (mysql_async::Error, bool)>) -> End {
+        match done {
+            Ok(()) => End::Committed,
+            // ER_ERROR_DURING_COMMIT: in doubt, or the only shard that was changed did not answer.
+            Err((mysql_async::Error::Server(e), _)) if e.code != 1180 => End::Aborted,
+            Err((_, true)) => End::Unknown,
+            Err((_, false)) => End::Aborted,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Txn {
     pub ops: Vec<Op>,

@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 const CLIENTS: u64 = 4;
+/// Transactions of one call of [`Bed::lose`].
+pub const TRANSACTIONS: usize = CLIENTS as usize * 50;
 
 /// What clients were told of their transactions.
 #[derive(Default)]
@@ -20,7 +22,7 @@ struct Told {
 }
 
 /// Transactions one after the other until one fails in a way that ends the connection.
-async fn client(mut c: Conn, keys: [u32; 2], mut tx: u64) -> Told {
+async fn client(mut c: Conn, mut keys: Vec<u32>, mut tx: u64) -> Told {
     let mut told = Told::default();
     if tx.is_multiple_of(2_000) {
         // Something else keeps the connections to the shards: they must not keep the transaction too.
@@ -28,10 +30,11 @@ async fn client(mut c: Conn, keys: [u32; 2], mut tx: u64) -> Told {
             .query_drop("SHOW SESSION STATUS LIKE 'Handler_read%'")
             .await;
     }
-    for n in 0..50 {
+    for _ in 0..50 {
         tx += 1;
-        let keys = if n % 2 == 0 { keys } else { [keys[1], keys[0]] };
-        let done = transaction(&mut c, keys, tx).await;
+        // Each shard is home in turn.
+        keys.rotate_left(1);
+        let done = transaction(&mut c, &keys, tx).await;
         match done {
             Ok(()) => told.committed.insert(tx),
             // In doubt: the client has to ask.
@@ -50,11 +53,11 @@ async fn client(mut c: Conn, keys: [u32; 2], mut tx: u64) -> Told {
     told
 }
 
-async fn transaction(c: &mut Conn, keys: [u32; 2], tx: u64) -> Result<(), Error> {
+pub async fn transaction(c: &mut Conn, keys: &[u32], tx: u64) -> Result<(), Error> {
     if tx.is_multiple_of(3) {
         // One statement is a transaction too.
-        let [a, b] = keys;
-        let sql = format!("INSERT INTO moves VALUES ({a}, {tx}), ({b}, {tx})");
+        let rows: Vec<String> = keys.iter().map(|k| format!("({k}, {tx})")).collect();
+        let sql = format!("INSERT INTO moves VALUES {}", rows.join(", "));
         return c.query_drop(sql).await;
     }
     c.query_drop("BEGIN").await?;
@@ -68,7 +71,7 @@ async fn transaction(c: &mut Conn, keys: [u32; 2], tx: u64) -> Result<(), Error>
 impl Bed {
     /// Clients transfer until the trap has sprung and they are done; then the shards must agree with each
     /// other and with what clients were told. How many were acknowledged.
-    async fn lose<const N: usize>(&mut self, port: u16, traps: [Trap; N]) -> usize {
+    pub async fn lose<const N: usize>(&mut self, port: u16, traps: [Trap; N]) -> usize {
         let mut conns = Vec::new();
         for _ in 0..CLIENTS {
             let mut c = connect_as(port, "app", "pw").await;
@@ -80,7 +83,7 @@ impl Bed {
         let _keeps_ports = self.arm(traps);
         let clients = (0..).zip(conns).map(|(n, c)| {
             let first = self.tx + n * 1_000;
-            tokio::spawn(client(c, self.keys, first))
+            tokio::spawn(client(c, self.keys.clone(), first))
         });
         let clients: Vec<_> = clients.collect();
         self.tx += CLIENTS * 1_000;
@@ -96,12 +99,18 @@ impl Bed {
             told.committed.extend(of_one.committed);
             told.refused.extend(of_one.refused);
         }
-        let [one, two] = self.settled().await;
-        let halves: Vec<_> = one.symmetric_difference(&two).collect();
-        assert!(halves.is_empty(), "{what}: on one shard alone: {halves:?}");
-        let lost: Vec<_> = told.committed.difference(&one).collect();
+        let all = self.settled().await;
+        let one = &all[0];
+        for other in &all[1..] {
+            let partial: Vec<_> = one.symmetric_difference(other).collect();
+            assert!(
+                partial.is_empty(),
+                "{what}: not on every shard: {partial:?}"
+            );
+        }
+        let lost: Vec<_> = told.committed.difference(one).collect();
         assert!(lost.is_empty(), "{what}: acknowledged and lost: {lost:?}");
-        let undead: Vec<_> = told.refused.intersection(&one).collect();
+        let undead: Vec<_> = told.refused.intersection(one).collect();
         assert!(undead.is_empty(), "{what}: refused and there: {undead:?}");
         told.committed.len()
     }
@@ -151,7 +160,7 @@ async fn lose_at_each_step(mut bed: Bed) {
             .0,
         1210
     );
-    transaction(&mut c, bed.keys, bed.tx + 1).await.unwrap();
+    transaction(&mut c, &bed.keys, bed.tx + 1).await.unwrap();
     let gid = "SELECT @@shardwright_gid";
     let gid: String = c.query_first(gid).await.unwrap().unwrap();
     let status = format!("SHOW TRANSACTION STATUS '{gid}'");
@@ -174,8 +183,37 @@ async fn a_shard_that_dies_at_any_step_without_xa() {
     kill_a_shard_at_each_step(Bed::new("undying", "compensating").await).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_shards_agree_whatever_is_lost() {
+    lose_one_of_three(Bed::with("three", "xa", 3, &[]).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_shards_agree_whatever_is_lost_without_xa() {
+    lose_one_of_three(Bed::with("thrice", "compensating", 3, &[]).await).await;
+}
+
+/// With two branches beside home, one can be a step ahead of the other.
+async fn lose_one_of_three(mut bed: Bed) {
+    let (recovers, mut proxy) = (bed.proxy(), bed.proxy());
+    for round in 0..rounds() {
+        for (step, text) in (0..).zip(bed.steps()) {
+            // Two rounds have each fault at each step.
+            for which in (0..6).filter(|which| (which + step + round) % 2 == 0) {
+                let (act, after) = (Bed::fault(which, &proxy), after(text, round + which));
+                bed.lose(proxy.port, [Trap { text, after, act }]).await;
+                if which < 2 {
+                    proxy = bed.proxy();
+                }
+            }
+        }
+    }
+    drop((recovers, proxy));
+    bed.cluster.stop();
+}
+
 /// How many requests pass before a trap springs.
-fn after(text: &str, round: u32) -> u32 {
+pub fn after(text: &str, round: u32) -> u32 {
     match text.starts_with("DELETE") {
         // Images are forgotten for many transactions at once.
         true => round % 3,

@@ -1,13 +1,13 @@
-//! New-order and payment of TPC-C, most of them over both shards, while proxies and shards die. What the
+//! New-order and payment of TPC-C, most of them over several shards, while proxies and shards die. What the
 //! standard wants of a consistent database (clause 3.3.2) holds at the end of each round, and so do sums over
 //! the shards.
 
 use super::appends::Chance;
 use super::bed::log_in;
+use super::losses::after;
 use super::{Act, Bed, Trap, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
-use std::time::Duration;
 
 const CLIENTS: u64 = 4;
 const WAREHOUSES: u64 = 4;
@@ -105,10 +105,16 @@ async fn new_order(c: &mut Conn, chance: &mut Chance) -> Result<(), Error> {
     for n in 1..=lines {
         let (from, item) = (1 + chance.below(WAREHOUSES), 1 + chance.below(ITEMS));
         let quantity = 1 + chance.below(10);
+        let row = format!("w = {from} AND item = {item}");
+        let read = format!("SELECT quantity FROM stock WHERE {row} FOR UPDATE");
+        let left: Option<i64> = c.query_first(read).await?;
+        // By amounts: without XA nothing else can be undone once another order has changed the row.
+        let change = match left.unwrap() >= quantity as i64 + 10 {
+            true => format!("- {quantity}"),
+            false => format!("+ {}", 91 - quantity),
+        };
         let stock = format!(
-            "UPDATE stock SET ytd = ytd + {quantity}, \
-             quantity = IF(quantity >= {quantity} + 10, quantity, quantity + 91) - {quantity} \
-             WHERE w = {from} AND item = {item}"
+            "UPDATE stock SET ytd = ytd + {quantity}, quantity = quantity {change} WHERE {row}"
         );
         c.query_drop(stock).await?;
         let line =
@@ -160,7 +166,15 @@ async fn is_consistent(bed: &mut Bed, what: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warehouses_stay_consistent_while_proxies_and_shards_die() {
-    let mut bed = Bed::new("tpcc", "xa").await;
+    order_and_pay(Bed::new("tpcc", "xa").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn warehouses_stay_consistent_on_three_shards_without_xa() {
+    order_and_pay(Bed::with("tpcc-undone", "compensating", 3, &[]).await).await;
+}
+
+async fn order_and_pay(mut bed: Bed) {
     load(&bed).await;
     let (stays, mut committed) = (bed.proxy(), 0);
     for round in 0..2 * rounds() {
@@ -172,21 +186,13 @@ async fn warehouses_stay_consistent_while_proxies_and_shards_die() {
             2 => Act::KillAfter(dies.pid()),
             _ => Act::KillServerBefore,
         };
-        let (what, after) = (format!("round {round}: {text} {act:?}"), 5 + round * 7 % 17);
-        let keeps_ports = bed.arm([Trap { text, after, act }]);
+        let (what, after) = (format!("round {round}: {text} {act:?}"), after(text, round));
         let clients = (0..CLIENTS).map(|n| {
             let port = if n % 2 == 0 { dies.port } else { stays.port };
-            tokio::spawn(client(port, u64::from(round) * CLIENTS + n))
+            client(port, u64::from(round) * CLIENTS + n)
         });
-        let clients: Vec<_> = clients.collect();
-        assert!(bed.traps.sprung(Duration::from_secs(20)).await, "{what}");
-        if act.kills_server() {
-            bed.start_dead_servers().await;
-        }
-        drop(keeps_ports);
-        for client in clients {
-            committed += client.await.unwrap();
-        }
+        let of_each = bed.run(Trap { text, after, act }, clients).await;
+        committed += of_each.iter().sum::<u32>();
         is_consistent(&mut bed, &what).await;
     }
     assert!(committed > 50, "{committed}");

@@ -1,10 +1,10 @@
-//! Clients move money between accounts on two shards, all of them the same few, while proxies and shards die:
+//! Clients move money between accounts on several shards, all of them the same few, while proxies and shards die:
 //! none is lost and none is made, and nothing is left for a person to decide.
 
 use super::bed::log_in;
-use super::{Act, Bed, Trap, rounds};
+use super::{Bed, Trap, rounds};
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const CLIENTS: u64 = 4;
 const ACCOUNTS: u64 = 6;
@@ -37,7 +37,7 @@ async fn client(port: u16, number: u64) {
     }
 }
 
-/// The money of both shards when nothing is in doubt any more.
+/// The money of all shards when nothing is in doubt any more.
 async fn money(bed: &mut Bed) -> i64 {
     bed.settled().await;
     let mut sum = 0;
@@ -49,40 +49,22 @@ async fn money(bed: &mut Bed) -> i64 {
     sum
 }
 
-async fn transfer(mut bed: Bed) {
+async fn transfer(mut bed: Bed, rounds: u32) {
     let rows: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {EACH})")).collect();
     let table = "CREATE TABLE accounts (id INT PRIMARY KEY, money BIGINT) SHARD BY HASH (id)";
     let fill = format!("INSERT INTO accounts VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
     let stays = bed.proxy();
-    for round in 0..rounds() {
+    for round in 0..rounds {
         for text in &bed.steps()[..2] {
             for which in 0..6 {
                 let dies = bed.proxy();
-                let act = match which {
-                    0 => Act::KillBefore(dies.pid()),
-                    1 => Act::KillAfter(dies.pid()),
-                    2 => Act::LoseRequest,
-                    3 => Act::LoseAnswer,
-                    4 => Act::KillServerBefore,
-                    _ => Act::KillServerAfter,
-                };
+                let act = Bed::fault(which, &dies);
                 let what = format!("{text} {act:?}");
                 let after = 3 + (round * 5 + which) % 13;
-                let keeps_ports = bed.arm([Trap { text, after, act }]);
-                let clients = (0..CLIENTS).map(|n| {
-                    let port = if n % 2 == 0 { dies.port } else { stays.port };
-                    tokio::spawn(client(port, n))
-                });
-                let clients: Vec<_> = clients.collect();
-                assert!(bed.traps.sprung(Duration::from_secs(20)).await, "{what}");
-                if act.kills_server() {
-                    bed.start_dead_servers().await;
-                }
-                drop(keeps_ports);
-                for client in clients {
-                    client.await.unwrap();
-                }
+                let clients =
+                    (0..CLIENTS).map(|n| client([dies.port, stays.port][n as usize % 2], n));
+                bed.run(Trap { text, after, act }, clients).await;
                 let began = Instant::now();
                 let money = money(&mut bed).await;
                 assert_eq!(money, EACH * ACCOUNTS as i64, "{what}");
@@ -96,5 +78,14 @@ async fn transfer(mut bed: Bed) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_money_is_lost_without_xa() {
-    transfer(Bed::new("transfers", "compensating").await).await;
+    transfer(Bed::new("transfers", "compensating").await, rounds()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_money_is_lost_on_three_shards() {
+    transfer(
+        Bed::with("transfers-xa", "xa", 3, &[]).await,
+        rounds().div_ceil(2),
+    )
+    .await;
 }

@@ -1,0 +1,119 @@
+//! What differs between the modes in the table of anomalies of docs/transactions.md: between the commit of
+//! another shard and that of home, mode `compensating` holds no locks there.
+
+use super::{MODES, cluster, refused_commit, two_sessions};
+use crate::cluster::error_of;
+use crate::objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::time::{Duration, Instant};
+
+async fn values(c: &mut Conn) -> Vec<i64> {
+    c.query("SELECT v FROM t ORDER BY id").await.unwrap()
+}
+
+/// Changes both rows, so far without COMMIT.
+async fn change(c: &mut Conn, to: &str) {
+    let [first, second] = [1, 2].map(|id| format!("UPDATE t SET v = {to} WHERE id = {id}"));
+    run(c, &["BEGIN", &first, &second]).await;
+}
+
+#[tokio::test]
+async fn aborted_reads_happen_without_xa_alone_and_intermediate_reads_never() {
+    for mode in MODES {
+        let [mut a, mut b] = two_sessions(mode).await;
+        run(&mut b, &["SET innodb_lock_wait_timeout = 0"]).await;
+        change(&mut a, "4").await;
+        run(&mut a, &["UPDATE t SET v = 5"]).await;
+        let mut seen = Vec::new();
+        let (error, _) = refused_commit(&mut a, async {
+            for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+                run(
+                    &mut b,
+                    &[&format!("SET TRANSACTION ISOLATION LEVEL {level}"), "BEGIN"],
+                )
+                .await;
+                let read = b
+                    .query_first::<i64, _>("SELECT v FROM t WHERE id = 2")
+                    .await;
+                // A read that locks gets 1205.
+                seen.push(read.ok().flatten());
+                run(&mut b, &["COMMIT"]).await;
+            }
+        })
+        .await;
+        assert_eq!(error.0, 1213, "{mode}: {error:?}");
+        match mode {
+            "xa" => assert_eq!(seen, [Some(0), Some(0), None]),
+            _ => assert_eq!(seen, [Some(5); 3]),
+        }
+        assert_eq!(values(&mut b).await, [0, 0], "{mode}");
+    }
+}
+
+#[tokio::test]
+async fn a_prepared_branch_allows_no_dirty_write() {
+    let [mut a, mut b] = two_sessions("xa").await;
+    run(&mut b, &["SET innodb_lock_wait_timeout = 0"]).await;
+    change(&mut a, "5").await;
+    let write = async {
+        assert_eq!(
+            error_of(&mut b, "UPDATE t SET v = 7 WHERE id = 2").await.0,
+            1205
+        );
+    };
+    assert_eq!(refused_commit(&mut a, write).await.0.0, 1213);
+    assert_eq!(values(&mut b).await, [0, 0]);
+}
+
+#[tokio::test]
+async fn what_the_undo_makes_of_a_dirty_write() {
+    for (aborted, other, left) in [
+        // As if the aborted one had never run.
+        ("v + 5", "v + 2", 2),
+        // Lost updates: the value that was set loses the amount, and the same value is not noticed.
+        ("v + 5", "7", 2),
+        ("5", "5", 0),
+    ] {
+        let [mut a, mut b] = two_sessions("compensating").await;
+        change(&mut a, aborted).await;
+        let write = format!("UPDATE t SET v = {other} WHERE id = 2");
+        let (error, _) = refused_commit(&mut a, run(&mut b, &[&write])).await;
+        assert_eq!(error.0, 1213, "{error:?}");
+        assert_eq!(values(&mut b).await, [0, left], "{aborted}, then {other}");
+    }
+}
+
+/// What the proxy says of branches that wait: how many are blocked, and the age of the oldest other one.
+async fn counters_come_to(is_wanted: impl Fn(u64, u64) -> bool) {
+    let until = Instant::now() + Duration::from_secs(20);
+    loop {
+        let counters = crate::shardctl::json(cluster(), &["proxy", "counters"]);
+        let number = |name: &str| counters["proxies"][0][name].as_u64().unwrap();
+        if is_wanted(number("blocked"), number("prepared_oldest_ms")) {
+            return;
+        }
+        assert!(Instant::now() < until, "{counters}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_dirty_write_of_another_value_leaves_a_part_for_a_person() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    change(&mut a, "5").await;
+    let write = ["UPDATE t SET v = v + 2 WHERE id = 2"];
+    let ((code, text), gid) = refused_commit(&mut a, run(&mut b, &write)).await;
+    assert!(
+        code == 1180 && text.contains("has changed v since"),
+        "{text}"
+    );
+    assert_eq!(values(&mut b).await, [0, 7]);
+    // It is not taken for one whose home is away, however long it waits.
+    counters_come_to(|blocked, _| blocked == 1).await;
+    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    counters_come_to(|blocked, oldest_ms| blocked == 1 && oldest_ms == 0).await;
+    run(&mut b, &[&format!("RESOLVE TRANSACTION '{gid}' UNDO")]).await;
+    assert_eq!(values(&mut b).await, [0, 0]);
+    counters_come_to(|blocked, _| blocked == 0).await;
+}

@@ -1,0 +1,134 @@
+//! Every way to write rows is undone through the proxy in mode `compensating`, and stays if home commits.
+
+use super::{behind, refused_commit, two_sessions};
+use crate::cluster::error_of;
+use crate::objects::run;
+use crate::undo::twins::contents;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+const ROWS: u32 = 3_000;
+/// Makes the first shard home.
+const BEGIN: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
+
+/// Runs a statement in a transaction that home refuses, which must leave nothing, then in one that commits.
+async fn is_undone_then_stays(c: &mut Conn, sql: &str) {
+    let mut shards = [behind(c, 0).await, behind(c, 1).await];
+    let before = [
+        contents(&mut shards[0]).await,
+        contents(&mut shards[1]).await,
+    ];
+    let mut provisional = Vec::new();
+    run(c, &BEGIN).await;
+    run(c, &[sql]).await;
+    let meanwhile = async { provisional = contents(&mut shards[1]).await };
+    let (error, _) = refused_commit(c, meanwhile).await;
+    assert_eq!(error.0, 1213, "{sql}: {error:?}");
+    assert!(provisional != before[1], "{sql}: there was nothing to undo");
+    for (shard, before) in shards.iter_mut().zip(&before) {
+        assert!(contents(shard).await == *before, "{sql}: something is left");
+    }
+    run(c, &BEGIN).await;
+    run(c, &[sql]).await;
+    run(c, &["COMMIT"]).await;
+    assert!(
+        contents(&mut shards[1]).await != before[1],
+        "{sql}: it is not there"
+    );
+}
+
+#[tokio::test]
+async fn writes_of_many_rows_key_changes_and_reference_tables() {
+    let dir = crate::folder::Folder::new("aborted-load");
+    let file = dir.join("rows");
+    let lines: String = (1..=ROWS).map(|id| format!("{id}\tloaded\n")).collect();
+    std::fs::write(&file, lines).unwrap();
+    let load = |how: &str| {
+        format!(
+            "LOAD DATA LOCAL INFILE '{}' {how} INTO TABLE big",
+            file.display()
+        )
+    };
+    let [mut first, _] = two_sessions("compensating").await;
+    let db: String = first
+        .query_first("SELECT DATABASE()")
+        .await
+        .unwrap()
+        .unwrap();
+    let mut c = crate::writes::sender(super::cluster().port, &file).await;
+    let tables = [
+        &format!("USE {db}"),
+        "SET shardwright_transaction_mode = compensating",
+        "CREATE TABLE big (id INT PRIMARY KEY, v VARCHAR(20)) SHARD BY HASH (id)",
+        "CREATE TABLE copied (id INT PRIMARY KEY, v VARCHAR(20)) SHARD BY HASH (id)",
+        "CREATE TABLE same (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(20)) SHARD BY REFERENCE",
+    ];
+    run(&mut c, &tables).await;
+    for sql in [
+        &*load(""),
+        "INSERT INTO copied SELECT id + 1, v FROM big",
+        "UPDATE big SET id = id + 10000, v = 'moved' WHERE id <= 500",
+        &load("REPLACE"),
+        "UPDATE t SET id = 10 WHERE id = 2",
+        "INSERT INTO same (v) VALUES ('a'), ('b')",
+        "INSERT INTO same SELECT id + 100, v FROM big WHERE id < 200",
+        "UPDATE same JOIN copied USING (id) SET same.v = 'joined'",
+        "DELETE FROM same WHERE id % 2 = 0",
+        "DELETE big FROM big JOIN copied ON copied.id = big.id + 7 WHERE big.id < 300",
+    ] {
+        is_undone_then_stays(&mut c, sql).await;
+    }
+    let counts = "SELECT (SELECT COUNT(*) FROM big), (SELECT COUNT(*) FROM copied)";
+    assert_eq!(
+        c.query_first(counts).await.unwrap(),
+        Some((ROWS + 500 - 299, ROWS))
+    );
+}
+
+#[tokio::test]
+async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
+    let [mut c, _] = two_sessions("compensating").await;
+    let rows: Vec<String> = (1..=20).map(|id| format!("({id}, 'v')")).collect();
+    let insert = format!("INSERT INTO g (id, v) VALUES {}", rows.join(", "));
+    let table = "CREATE TABLE g (id INT PRIMARY KEY, v VARCHAR(20), n INT DEFAULT 0, at DATETIME(6)) \
+                 SHARD BY HASH (id)";
+    // The second trigger is made while the shard keeps images of the table.
+    let mark =
+        "CREATE TRIGGER marks BEFORE INSERT ON g FOR EACH ROW SET NEW.v = CONCAT(NEW.v, '!')";
+    let count = "CREATE TRIGGER counts BEFORE UPDATE ON g FOR EACH ROW SET NEW.n = OLD.n + 1, NEW.at = NOW(6)";
+    run(&mut c, &[table, mark]).await;
+    is_undone_then_stays(&mut c, &insert).await;
+    run(&mut c, &[count]).await;
+    for sql in [
+        "UPDATE g SET v = CONCAT(v, id)",
+        "DELETE FROM g WHERE id > 10",
+    ] {
+        is_undone_then_stays(&mut c, sql).await;
+    }
+    let right = "SELECT COUNT(*) FROM g WHERE v = CONCAT('v!', id) AND n = 1";
+    assert_eq!(c.query_first(right).await.unwrap(), Some(10));
+    // The shards have the same table as the catalog, whatever triggers of the proxy stand in front.
+    let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
+    let name = catalog::TableName::new(db, "g");
+    let mut definitions = Vec::new();
+    for server in crate::configured::servers_of(super::cluster(), 2) {
+        let account = crate::undo::twins::Account {
+            port: server.port,
+            user: "root",
+            password: "",
+        };
+        let info = schema::read::table(&mut account.manager().await, &name).await;
+        definitions.push(info.unwrap().unwrap().definition.triggers);
+    }
+    assert_eq!(definitions[0], definitions[1]);
+    // It would switch them off.
+    assert_eq!(
+        error_of(&mut c, "SET @shardwright_undoing = 1").await.0,
+        1193
+    );
+
+    let refuse = "CREATE TRIGGER refuses BEFORE DELETE ON g FOR EACH ROW SIGNAL SQLSTATE '45000'";
+    run(&mut c, &[refuse]).await;
+    let (code, text) = error_of(&mut c, "UPDATE g SET v = ''").await;
+    assert!(code == 1235 && text.contains("trigger, refuses"), "{text}");
+}

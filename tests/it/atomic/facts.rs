@@ -1,0 +1,231 @@
+//! What COMMIT, recovery and undo take for granted of a server, and the simulation's model of a shard with
+//! them (`txn/tests/model`), tried on a real one. A new version of a server that differs fails here, by name.
+
+use super::{SETTLED, comes_to};
+use crate::cluster::{Cluster, connect, connect_as, error_of, try_connect};
+use crate::failures::Victim;
+use crate::objects::run;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error, Row};
+use std::time::{Duration, Instant};
+
+async fn session(port: u16) -> Conn {
+    let mut c = connect(port).await;
+    run(
+        &mut c,
+        &[
+            "USE facts",
+            "SET innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
+        ],
+    )
+    .await;
+    c
+}
+
+async fn has(c: &mut Conn, id: u32) -> bool {
+    let sql = format!("SELECT COUNT(*) FROM t WHERE id = {id}");
+    c.query_first(sql).await.unwrap() == Some(1)
+}
+
+async fn prepare(c: &mut Conn, name: &str, statement: &str) {
+    let [start, end, prepare] =
+        ["START", "END", "PREPARE"].map(|verb| format!("XA {verb} '{name}'"));
+    run(c, &[&start, statement, &end, &prepare]).await;
+}
+
+async fn listed(c: &mut Conn) -> usize {
+    c.query::<Row, _>("XA RECOVER").await.unwrap().len()
+}
+
+/// Ends a prepared branch once its server has noticed that its connection is gone; the code of the answer.
+async fn end(c: &mut Conn, sql: &str) -> u16 {
+    let until = Instant::now() + SETTLED;
+    loop {
+        match c.query_drop(sql).await {
+            Ok(()) => return 0,
+            Err(Error::Server(e)) if e.code != 1397 => return e.code,
+            Err(e) => assert!(Instant::now() < until, "{sql}: {e}"),
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// An INSERT of a key that an open transaction has written waits for it, and its answer holds for ever. A
+/// SELECT returns "not there" meanwhile.
+async fn an_insert_finds_out_what_became_of_a_commit(port: u16) {
+    let (mut writer, mut asker, mut c) = (
+        session(port).await,
+        session(port).await,
+        session(port).await,
+    );
+    run(&mut asker, &["SET innodb_lock_wait_timeout = 30"]).await;
+    for (id, end, is_taken) in [(1, "COMMIT", true), (2, "ROLLBACK", false)] {
+        let insert = format!("INSERT INTO t VALUES ({id})");
+        run(&mut writer, &["BEGIN", &insert]).await;
+        assert!(!has(&mut asker, id).await);
+        let waits =
+            format!("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO = '{insert}'");
+        let (answer, ()) = tokio::join!(asker.query_drop(&insert), async {
+            comes_to(&mut c, &waits, 1).await;
+            run(&mut writer, &[end]).await;
+        });
+        assert_eq!(
+            matches!(&answer, Err(Error::Server(e)) if e.code == 1062),
+            is_taken,
+            "{answer:?}"
+        );
+        assert_eq!(error_of(&mut writer, &insert).await.0, 1062);
+    }
+}
+
+/// Statements of one packet end at the first that fails: no COMMIT follows a decision that was refused.
+async fn a_packet_ends_at_its_first_error(port: u16) {
+    let (mut c, mut other) = (session(port).await, session(port).await);
+    run(&mut c, &["BEGIN", "INSERT INTO t VALUES (10)"]).await;
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO t VALUES (10); COMMIT")
+            .await
+            .0,
+        1062
+    );
+    assert!(!has(&mut other, 10).await);
+    run(&mut c, &["ROLLBACK"]).await;
+}
+
+/// A prepared branch outlives its connection, with its locks, and shows nothing. While MariaDB has the
+/// connection, it lists the branch and answers 1397 to others: that does not mean "ended".
+async fn a_prepared_branch_waits_without_its_connection(port: u16, mariadb: bool) {
+    let (mut owner, mut c) = (session(port).await, session(port).await);
+    prepare(&mut owner, "a", "INSERT INTO t VALUES (20)").await;
+    if mariadb {
+        assert_eq!(error_of(&mut c, "XA COMMIT 'a'").await.0, 1397);
+    }
+    assert_eq!(listed(&mut c).await, 1);
+    owner.disconnect().await.unwrap();
+    assert!(!has(&mut c, 20).await);
+    for sql in ["INSERT INTO t VALUES (20)", "DROP TABLE t"] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1205, "{sql}");
+    }
+    assert_eq!(end(&mut c, "XA COMMIT 'a'").await, 0);
+    assert!(has(&mut c, 20).await);
+    assert_eq!(error_of(&mut c, "XA ROLLBACK 'a'").await.0, 1397);
+
+    // One that has changed nothing may answer "rolled back", and is gone then too.
+    let mut owner = session(port).await;
+    prepare(&mut owner, "b", "SELECT * FROM t").await;
+    owner.disconnect().await.unwrap();
+    assert!([0, 1402].contains(&end(&mut c, "XA COMMIT 'b'").await));
+    assert_eq!(listed(&mut c).await, 0);
+}
+
+/// A COMMIT that read_only refuses leaves nothing. A locked account whose connection is killed does no more.
+async fn a_server_can_fence_a_writer(port: u16) {
+    let mut c = session(port).await;
+    run(
+        &mut c,
+        &[
+            "CREATE USER writer@'127.0.0.1'",
+            "GRANT ALL ON facts.* TO writer@'127.0.0.1'",
+        ],
+    )
+    .await;
+    let mut writer = connect_as(port, "writer", "").await;
+    run(&mut writer, &["BEGIN", "INSERT INTO facts.t VALUES (30)"]).await;
+    run(&mut c, &["SET GLOBAL read_only = 1"]).await;
+    assert_eq!(error_of(&mut writer, "COMMIT").await.0, 1290);
+    run(&mut c, &["SET GLOBAL read_only = 0"]).await;
+    run(
+        &mut writer,
+        &["COMMIT", "BEGIN", "INSERT INTO facts.t VALUES (31)"],
+    )
+    .await;
+    let kill = format!("KILL {}", writer.id());
+    run(
+        &mut c,
+        &["ALTER USER writer@'127.0.0.1' ACCOUNT LOCK", &kill],
+    )
+    .await;
+    assert!(writer.query_drop("COMMIT").await.is_err());
+    assert!(try_connect(port, "writer", "").await.is_err());
+    assert!(!has(&mut c, 30).await && !has(&mut c, 31).await);
+}
+
+/// A locking read of a row that is not there blocks inserts of others under REPEATABLE READ alone: undo runs
+/// under READ COMMITTED, and triggers look nothing up.
+async fn absent_rows_are_locked_under_repeatable_read(port: u16) {
+    let (mut reader, mut c) = (session(port).await, session(port).await);
+    for (level, blocks) in [("REPEATABLE READ", true), ("READ COMMITTED", false)] {
+        let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
+        run(
+            &mut reader,
+            &[
+                &level,
+                "BEGIN",
+                "SELECT * FROM t WHERE id = 40 LOCK IN SHARE MODE",
+            ],
+        )
+        .await;
+        assert_eq!(
+            c.query_drop("INSERT INTO t VALUES (41)").await.is_err(),
+            blocks,
+            "{level}"
+        );
+        run(&mut reader, &["COMMIT"]).await;
+    }
+}
+
+/// No trigger sees what a foreign key deletes, so that no image of it is kept. UUID_SHORT() orders images.
+async fn triggers_miss_cascades(port: u16) {
+    let mut c = session(port).await;
+    let all = [
+        "CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES t (id) ON DELETE CASCADE)",
+        "CREATE TRIGGER sees AFTER DELETE ON child FOR EACH ROW SET @seen = 1",
+        "INSERT INTO t VALUES (50)",
+        "INSERT INTO child VALUES (50)",
+        "DELETE FROM t WHERE id = 50",
+        "SET @first = UUID_SHORT()",
+    ];
+    run(&mut c, &all).await;
+    let sql = "SELECT COUNT(*), @seen IS NULL, UUID_SHORT() > @first FROM child";
+    assert_eq!(c.query_first(sql).await.unwrap(), Some((0, 1, 1)));
+}
+
+/// Tries them on a server that serves no other test; `crash` kills it, starts it again and returns its port.
+pub async fn hold_on(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
+    let table = "CREATE TABLE facts.t (id INT PRIMARY KEY) ENGINE=InnoDB";
+    run(&mut connect(port).await, &["CREATE DATABASE facts", table]).await;
+    an_insert_finds_out_what_became_of_a_commit(port).await;
+    a_packet_ends_at_its_first_error(port).await;
+    a_prepared_branch_waits_without_its_connection(port, mariadb).await;
+    a_server_can_fence_a_writer(port).await;
+    absent_rows_are_locked_under_repeatable_read(port).await;
+    triggers_miss_cascades(port).await;
+
+    // What was prepared or committed outlives a crash, and nothing else does.
+    let (mut prepared, mut open) = (session(port).await, session(port).await);
+    run(
+        &mut open,
+        &[
+            "INSERT INTO t VALUES (60)",
+            "BEGIN",
+            "INSERT INTO t VALUES (61)",
+        ],
+    )
+    .await;
+    prepare(&mut prepared, "c", "INSERT INTO t VALUES (62)").await;
+    let mut c = session(crash()).await;
+    assert!(has(&mut c, 60).await && !has(&mut c, 61).await && !has(&mut c, 62).await);
+    run(&mut c, &["XA COMMIT 'c'"]).await;
+    assert!(has(&mut c, 62).await);
+}
+
+#[tokio::test]
+async fn mariadb_does_what_transactions_rely_on() {
+    let cluster = Cluster::start("facts", 1, &[]);
+    let crash = || {
+        Victim::of(&cluster, "s1").kill_and_start();
+        cluster.shard_port
+    };
+    hold_on(cluster.shard_port, true, crash).await;
+    cluster.stop();
+}

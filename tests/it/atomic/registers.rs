@@ -1,0 +1,219 @@
+//! Clients replace the values of a register on each shard in one transaction, and read single registers
+//! outside of any, while proxies die and messages are lost. Each register must be linearizable: every write
+//! names the value that it replaced, so their order is known, and no operation may see less than one that
+//! had ended before it began.
+
+use super::bed::log_in;
+use super::history::End;
+use super::losses::after;
+use super::{Bed, Trap, rounds};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+const CLIENTS: u64 = 3;
+const WRITES: u64 = 25;
+
+/// Orders the beginnings and ends of all clients' operations.
+fn tick() -> u64 {
+    static CLOCK: AtomicU64 = AtomicU64::new(0);
+    CLOCK.fetch_add(1, Ordering::SeqCst)
+}
+
+/// An operation on one register.
+#[derive(Debug, Clone, Copy)]
+struct Access {
+    key: u32,
+    /// What it read, or wrote.
+    value: u64,
+    /// Of a write: the value that it replaced, and how its transaction ended.
+    write: Option<(u64, End)>,
+    began: u64,
+    ended: u64,
+}
+
+async fn read(c: &mut Conn, key: u32, how: &str) -> Result<u64, Error> {
+    let sql = format!("SELECT v FROM registers WHERE k = {key} {how}");
+    Ok(c.query_first(sql).await?.unwrap())
+}
+
+/// Notes which values it replaces; an error comes with whether COMMIT got it.
+async fn write(
+    c: &mut Conn,
+    keys: &[u32],
+    value: u64,
+    replaced: &mut Vec<u64>,
+) -> Result<(), (Error, bool)> {
+    let mut statements = async || {
+        c.query_drop("BEGIN").await?;
+        for key in keys {
+            replaced.push(read(c, *key, "FOR UPDATE").await?);
+            c.query_drop(format!("UPDATE registers SET v = {value} WHERE k = {key}"))
+                .await?;
+        }
+        Ok(())
+    };
+    statements().await.map_err(|e| (e, false))?;
+    c.query_drop("COMMIT").await.map_err(|e| (e, true))
+}
+
+async fn client(port: u16, keys: Vec<u32>, number: u64) -> Vec<Access> {
+    let mut history = Vec::new();
+    let Some(mut c) = log_in(port).await else {
+        return history;
+    };
+    for value in (1..=WRITES).map(|n| number * 1_000 + n) {
+        let (began, mut replaced) = (tick(), Vec::new());
+        let end = End::of(write(&mut c, &keys, value, &mut replaced).await);
+        let ended = tick();
+        for (key, replaced) in keys.iter().copied().zip(replaced) {
+            let write = Some((replaced, end));
+            history.push(Access {
+                key,
+                value,
+                write,
+                began,
+                ended,
+            });
+        }
+        if end != End::Committed && c.query_drop("ROLLBACK").await.is_err() {
+            break;
+        }
+        // Home last: it is the other shards that may be behind.
+        for key in keys.iter().rev().copied() {
+            let began = tick();
+            if let Ok(value) = read(&mut c, key, "").await {
+                let (write, ended) = (None, tick());
+                history.push(Access {
+                    key,
+                    value,
+                    write,
+                    began,
+                    ended,
+                });
+            }
+        }
+    }
+    history
+}
+
+/// What is wrong with the history of one register that began as 0. `blocked` is `Some` without XA: values of
+/// branches that wait for a person, which may have been replaced; and aborted values may have been read.
+fn violations(history: &[Access], last: u64, blocked: Option<&[u64]>) -> Vec<String> {
+    let writes = history.iter().filter_map(|a| Some((a.value, a.write?)));
+    let writes: BTreeMap<u64, (u64, End)> = writes.collect();
+    let mut order = vec![last];
+    while let Some((replaced, _)) = writes
+        .get(&order[0])
+        .filter(|_| order.len() <= writes.len())
+    {
+        order.insert(0, *replaced);
+    }
+    if order[0] != 0 {
+        return vec![format!("values do not follow from the first: {order:?}")];
+    }
+    let (mut found, mut placed) = (Vec::new(), Vec::new());
+    for access in history {
+        let place = order.iter().position(|v| *v == access.value);
+        let is_blocked = blocked.is_some_and(|b| b.contains(&access.value));
+        let what = match (access.write.map(|(_, end)| end), place) {
+            (Some(End::Committed) | None, Some(place)) => {
+                placed.push((place, access));
+                continue;
+            }
+            (Some(End::Committed), None) => "acknowledged and lost",
+            (Some(End::Aborted), Some(_)) if !is_blocked => "refused and there",
+            (None, None) if blocked.is_none() || !writes.contains_key(&access.value) => {
+                "aborted read"
+            }
+            _ => continue,
+        };
+        found.push(format!("{what}: {access:?}"));
+    }
+    for (place, later) in &placed {
+        let is_ahead = |(p, earlier): &&(usize, &Access)| {
+            earlier.ended < later.began && (p > place || p == place && later.write.is_some())
+        };
+        if let Some((_, earlier)) = placed.iter().find(is_ahead) {
+            found.push(format!("stale: {later:?} after {earlier:?}"));
+        }
+    }
+    found
+}
+
+async fn replace_and_read(mut bed: Bed) {
+    let keys = bed.keys.clone();
+    let rows: Vec<String> = keys.iter().map(|k| format!("({k}, 0)")).collect();
+    let table = "CREATE TABLE registers (k INT PRIMARY KEY, v BIGINT NOT NULL) SHARD BY HASH (k)";
+    let fill = format!("INSERT INTO registers VALUES {}", rows.join(", "));
+    bed.set_up(&[table.to_string(), fill]).await;
+    let (stays, mut dies) = (bed.proxy(), bed.proxy());
+    let (mut history, mut number) = (Vec::new(), 0);
+    for round in 0..rounds() {
+        for (step, text) in (0..).zip(bed.steps()) {
+            // Two rounds have each fault at each step.
+            for which in (0..4).filter(|which| (which + step + round) % 2 == 0) {
+                let (act, after) = (Bed::fault(which, &dies), after(text, round).min(10));
+                let ports = [dies.port, stays.port];
+                let clients = (number..number + CLIENTS)
+                    .map(|n| client(ports[n as usize % 2], keys.clone(), n));
+                history.extend(bed.run(Trap { text, after, act }, clients).await.concat());
+                number += CLIENTS;
+                if which < 2 {
+                    dies = bed.proxy();
+                }
+            }
+        }
+    }
+    let (rows, blocked) = bed.rows_and_blocked("registers").await;
+    let blocked: Vec<u64> = blocked.iter().map(|v| v.parse().unwrap()).collect();
+    let blocked = (bed.mode == "compensating").then_some(&blocked[..]);
+    for (key, last) in rows {
+        let of_key: Vec<Access> = history.iter().copied().filter(|a| a.key == key).collect();
+        assert!(of_key.len() > 100, "{}", of_key.len());
+        let found = violations(&of_key, last.parse().unwrap(), blocked);
+        assert!(found.is_empty(), "{}", found.join("\n"));
+    }
+    drop((stays, dies));
+    bed.cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn registers_are_linearizable() {
+    replace_and_read(Bed::new("registers", "xa").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn registers_are_linearizable_but_for_aborted_values_without_xa() {
+    replace_and_read(Bed::new("registers-undone", "compensating").await).await;
+}
+
+#[test]
+fn planted_violations_are_found() {
+    // A write of 1 over 0, and after its end a read.
+    let found = |end, read, last, blocked| {
+        let access = |value, write, began| Access {
+            key: 1,
+            value,
+            write,
+            began,
+            ended: began + 1,
+        };
+        violations(
+            &[access(1, Some((0, end)), 0), access(read, None, 2)],
+            last,
+            blocked,
+        )
+        .join("\n")
+    };
+    assert_eq!(found(End::Committed, 1, 1, None), "");
+    assert_eq!(found(End::Unknown, 0, 1, None), "");
+    assert_eq!(found(End::Aborted, 1, 0, Some(&[])), "");
+    assert_eq!(found(End::Aborted, 1, 1, Some(&[1])), "");
+    assert!(found(End::Committed, 0, 1, None).contains("stale"));
+    assert!(found(End::Committed, 0, 0, None).contains("acknowledged and lost"));
+    assert!(found(End::Aborted, 1, 0, None).contains("aborted read"));
+    assert!(found(End::Aborted, 1, 1, Some(&[])).contains("refused and there"));
+    assert!(found(End::Committed, 1, 9, None).contains("do not follow"));
+}
