@@ -64,6 +64,7 @@ impl Proxies {
                 epoch: counters.epoch,
                 prepared: counters.prepared,
                 prepared_oldest_ms: counters.prepared_oldest_ms,
+                blocked: counters.blocked,
                 counts: counters.counts,
             })
         };

@@ -33,6 +33,14 @@ groups:
         annotations:
           summary: "A transaction over several shards has waited for its end for {{ $value }} ms"
           description: "The shard that decides is away. Rows stay locked until it is back."
+      - alert: ShardwrightTransactionsBlocked
+        expr: shardwright_blocked_branches > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} branches of aborted transactions cannot be undone"
+          description: "Others have changed their rows since. `shardctl txn list` names the rows, `shardctl txn resolve` decides."
       - alert: ShardwrightManyErrors
         expr: |
           sum by (instance) (rate(shardwright_statement_errors_total[5m]))

@@ -52,7 +52,7 @@ area! {
          proxies go on trying";
 
     /// The connection broke before the only shard that was changed answered COMMIT: as with one server,
-    /// nobody can say whether it did.
+    /// nobody can say whether it did. Rarely it is the home of several, asked too late to know still.
     OutcomeUnknown { shard: String, cause: String } = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
         "COMMIT on shard {shard} may or may not have been done: {cause}. Check the data before repeating the \
          transaction";

@@ -41,7 +41,7 @@ impl Default for ProxyGauges {
         let help =
             "Branches of transactions that are prepared on some shard, as recovery saw them last";
         let prepared = gauge("prepared_branches", help);
-        let help = "For how long the oldest of them has been prepared";
+        let help = "For how long the oldest of them has been prepared that is not blocked";
         let prepared_ms = gauge("prepared_branches_oldest_ms", help);
         let help = "Branches that a person must decide, as somebody else has changed their rows since: \
                     RESOLVE TRANSACTION";

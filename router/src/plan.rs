@@ -45,7 +45,11 @@ pub use show::shard_of_table;
 pub use temporary::TemporaryPlan;
 
 /// User variables that are not for clients.
-const OWN_VARIABLES: [&str; 2] = ["shardwright_gid", "shardwright_relative"];
+const OWN_VARIABLES: [&str; 3] = [
+    "shardwright_gid",
+    "shardwright_relative",
+    "shardwright_undoing",
+];
 
 /// What will be done with a statement.
 #[derive(Debug, Clone)]

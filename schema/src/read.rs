@@ -295,7 +295,7 @@ async fn triggers(
     let sql = format!(
         "SELECT EVENT_OBJECT_TABLE, TRIGGER_NAME, ACTION_TIMING, EVENT_MANIPULATION, \
          ACTION_STATEMENT, DEFINER, SQL_MODE, COLLATION_CONNECTION, ACTION_ORDER \
-         FROM information_schema.TRIGGERS WHERE TRIGGER_NAME NOT LIKE 'shardwright\\_undo\\_%' AND {}",
+         FROM information_schema.TRIGGERS WHERE {}",
         scope.filter("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE")
     );
     let flavor = Flavor::from_version(&conn.version);
@@ -303,7 +303,11 @@ async fn triggers(
         foreign_grammar: sql_mode.contains("ORACLE") || LexMode::has_bracket_quotes(sql_mode),
         ..LexMode::from_sql_mode(sql_mode)
     };
-    for row in rows(conn, &sql).await? {
+    // Those that undo makes come and go: they are no part of a table, and take no place among its own.
+    let all = rows(conn, &sql).await?.into_iter();
+    let (of_undo, own): (Vec<_>, Vec<_>) =
+        all.partition(|row| row.text(1).starts_with("shardwright_undo_"));
+    for row in own {
         if let Some(info) = out.get_mut(&row.text(0)) {
             let event = format!("{} {}", row.text(2), row.text(3));
             let mut read = trigger::read(
@@ -316,7 +320,13 @@ async fn triggers(
                 of_row.definer = row.text(5);
                 of_row.sql_mode = row.text(6);
                 of_row.collation = row.text(7);
-                of_row.order = row.text(8).parse().unwrap_or_default();
+                let order = |text: String| text.parse::<u32>().unwrap_or_default();
+                let place = order(row.text(8));
+                let beside = of_undo
+                    .iter()
+                    .filter(|t| [0, 2, 3].iter().all(|i| t.text(*i) == row.text(*i)));
+                let in_front = beside.filter(|t| order(t.text(8)) < place).count();
+                of_row.order = place.saturating_sub(in_front as u32);
             }
             info.definition.triggers.push(read);
         }

@@ -9,7 +9,8 @@ use mysql_async::prelude::Queryable;
 use scenarios::{SCENARIOS, Scenario};
 use std::sync::OnceLock;
 use twins::{Account, Twins, contents};
-use txn::undo::Undone;
+use txn::undo::setup::{self, Kept};
+use txn::undo::{Others, Undone, driver};
 
 fn mariadb() -> Account<'static> {
     static SERVER: OnceLock<Cluster> = OnceLock::new();
@@ -136,6 +137,34 @@ async fn meetings(account: Account<'_>) {
                 is_blocked(&mut twins, cause).await;
             }
         }
+        twins.end().await;
+    }
+}
+
+/// What a trigger has computed with a later change may follow from the transaction's.
+#[tokio::test]
+async fn any_later_change_is_in_the_way_where_a_trigger_computes_columns() {
+    let setup = [
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, product INT)",
+        "CREATE TRIGGER multiplies BEFORE UPDATE ON t FOR EACH ROW SET NEW.product = NEW.a * NEW.b",
+        "INSERT INTO t VALUES (1, 0, 0, 9)",
+    ];
+    for other in ["UPDATE t SET b = 3", "UPDATE t SET a = a + 1"] {
+        let mut twins = Twins::new(mariadb(), &setup).await;
+        twins
+            .transaction(&["SET @shardwright_relative = 1", "UPDATE t SET a = a + 2"])
+            .await;
+        twins.kept.query_drop(other).await.unwrap();
+        is_blocked(&mut twins, "somebody else has changed").await;
+        // A change of structure that has to wait takes away nothing that the undo needs.
+        let mut conn = twins.account.manager().await;
+        let kept = setup::keep_no_images(&mut conn, twins.tables[0].table()).await;
+        assert!(matches!(kept.unwrap(), Kept::Busy(_)));
+        let (gid, tables) = (twins.gid, twins.tables.clone());
+        driver::undo(&mut conn, gid, tables, Others::GiveWay)
+            .await
+            .unwrap();
+        twins.is_as_if_never().await;
         twins.end().await;
     }
 }

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 /// Shorter times would have triggers made and dropped all the time.
 const IMAGES_KEPT_S_MIN: u64 = 20;
+/// With less, a proxy that has lost the answer of home could never ask for it.
+const DECISIONS_KEPT_S_MIN: u64 = 2;
 
 /// `[transactions]`: those over several shards.
 #[derive(Debug, Clone, Deserialize)]
@@ -66,7 +68,13 @@ impl TransactionConfig {
 
     /// How long it is known what became of a transaction.
     pub fn decisions_kept(&self) -> Duration {
-        Duration::from_secs(self.decisions_kept_s)
+        Duration::from_secs(self.decisions_kept_s.max(DECISIONS_KEPT_S_MIN))
+    }
+
+    /// For how long after a COMMIT it means "not committed" that home has no decision. The rest of the time
+    /// for which decisions are kept is for clocks that are set.
+    pub fn decisions_relied_on(&self) -> Duration {
+        self.decisions_kept() / 2
     }
 
     /// For how long images are kept that nobody needs. No proxy relies on less than some seconds.

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
 
-/// How often old decisions are removed.
+/// How often old decisions are removed, at least.
 const FORGET_EVERY: Duration = Duration::from_secs(30);
 /// Decisions removed by one statement.
 const FORGET_AT_ONCE: u32 = 5_000;
@@ -37,7 +37,7 @@ pub struct RecoveryBoard {
     asked: Notify,
     /// Prepared branches of all shards, as of the last search.
     prepared: AtomicU64,
-    /// For how long the oldest of them has been prepared.
+    /// For how long the oldest of them has been prepared that is not blocked.
     oldest_ms: AtomicU64,
     /// Branches ended so far.
     recovered: AtomicU64,
@@ -66,7 +66,7 @@ impl RecoveryBoard {
         !self.hurried().is_empty()
     }
 
-    /// Prepared branches, and for how many milliseconds the oldest has been.
+    /// Prepared branches, and for how many milliseconds the oldest has been that is not blocked.
     pub fn in_doubt(&self) -> (u64, u64) {
         let read = |n: &AtomicU64| n.load(Ordering::Relaxed);
         (read(&self.prepared), read(&self.oldest_ms))
@@ -118,6 +118,11 @@ impl Recovering {
             };
             let _ = tokio::time::timeout(interval, asked).await;
             let catalog = self.meta.watch().borrow().clone();
+            let forgets = forgot.elapsed() > FORGET_EVERY.min(self.config.decisions_kept());
+            let clocks = match forgets {
+                true => self.clocks(&catalog, &mut conns).await,
+                false => None,
+            };
             let all_listed = self
                 .search(&catalog, &mut conns, &mut recovery, began)
                 .await;
@@ -126,12 +131,16 @@ impl Recovering {
             conns.1.end_round().await;
             let blocked = conns.1.blocked() as u64;
             self.board.blocked.store(blocked, Ordering::Relaxed);
-            let (count, oldest) = (recovery.len(), recovery.oldest(began.elapsed()));
-            self.board.prepared.store(count as u64, Ordering::Relaxed);
+            self.board
+                .prepared
+                .store(recovery.len() as u64, Ordering::Relaxed);
+            // The home of a blocked branch has decided: it waits for a person, not for a shard.
+            let in_doubt = recovery.without(|xid| conns.1.is_blocked(xid));
+            let oldest = in_doubt.oldest(began.elapsed());
             let oldest = oldest.as_millis() as u64;
             self.board.oldest_ms.store(oldest, Ordering::Relaxed);
-            if all_listed && forgot.elapsed() > FORGET_EVERY.min(self.config.decisions_kept()) {
-                self.forget(&catalog, &mut conns, &recovery).await;
+            if let Some(clocks) = clocks.filter(|_| all_listed) {
+                self.forget(&catalog, &mut conns, &in_doubt, clocks).await;
                 forgot = Instant::now();
             }
         }
@@ -314,9 +323,26 @@ impl Recovering {
         }
     }
 
+    /// The time of each shard, in seconds since 1970; `None` if one cannot be asked.
+    async fn clocks(&self, catalog: &Catalog, conns: &mut Conns) -> Option<Vec<(ShardId, u64)>> {
+        let mut clocks = Vec::new();
+        for shard in catalog.shard_ids() {
+            let conn = self.conn(catalog, conns, shard).await?;
+            clocks.push((shard, conn.clock_s().await.ok()?));
+        }
+        Some(clocks)
+    }
+
     /// Removes old decisions. None that commits goes while a branch of that age is prepared anywhere, since
-    /// that one would be undone.
-    async fn forget(&self, catalog: &Catalog, conns: &mut Conns, recovery: &Recovery) {
+    /// that one would be undone. Their age is by `clocks`, which were read before the search: of branches
+    /// that were prepared later `recovery` has none, however long ago that is by now.
+    async fn forget(
+        &self,
+        catalog: &Catalog,
+        conns: &mut Conns,
+        recovery: &Recovery,
+        clocks: Vec<(ShardId, u64)>,
+    ) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.unwrap_or_default();
         let before = |kept| Gid::first_after(now.saturating_sub(kept));
@@ -324,7 +350,7 @@ impl Recovering {
         if let Some(gid) = recovery.due(Duration::MAX, Duration::ZERO).keys().next() {
             committed = committed.min(*gid);
         }
-        for shard in catalog.shard_ids() {
+        for (shard, clock_s) in clocks {
             for (before, is_commit, kept) in [
                 (committed, true, self.config.decisions_kept()),
                 (before(ABORTED_KEPT), false, ABORTED_KEPT),
@@ -332,11 +358,12 @@ impl Recovering {
                 let Some(conn) = self.conn(catalog, conns, shard).await else {
                     continue;
                 };
-                let before = before.to_string();
+                let (before, decided_s) =
+                    (before.to_string(), clock_s.saturating_sub(kept.as_secs()));
                 let mut forgotten = Ok(u64::from(FORGET_AT_ONCE));
                 while matches!(forgotten, Ok(n) if n >= u64::from(FORGET_AT_ONCE)) {
                     forgotten = conn
-                        .forget_decisions(&before, (is_commit, kept.as_secs()), FORGET_AT_ONCE)
+                        .forget_decisions(&before, (is_commit, decided_s), FORGET_AT_ONCE)
                         .await;
                 }
                 if let Err(error) = forgotten {
@@ -352,10 +379,13 @@ pub(crate) async fn list(
     conn: &mut ServerConn,
     shard: ShardId,
 ) -> Result<(Vec<Xid>, Vec<recovery::Found>), ShardError> {
+    Ok((prepared(conn).await?, recovery::list(conn, shard).await?))
+}
+
+async fn prepared(conn: &mut ServerConn) -> Result<Vec<Xid>, ShardError> {
     let rows = conn.prepared_branches().await?;
     let read = |[format, len, data]: &[String; 3]| Xid::read(format, len, data);
-    let prepared = rows.iter().filter_map(read).collect();
-    Ok((prepared, recovery::list(conn, shard).await?))
+    Ok(rows.iter().filter_map(read).collect())
 }
 
 /// Asks home what it has decided; what it has not is aborted by that.
@@ -364,6 +394,13 @@ pub async fn ask(home: &mut ServerConn, gid: Gid) -> Result<Decision, ShardError
         true => Decision::Committed,
         false => Decision::Aborted,
     })
+}
+
+/// Ends a prepared branch of a committed transaction; false while its first connection still has it.
+pub async fn commit_prepared(conn: &mut ServerConn, xid: Xid) -> Result<bool, ShardError> {
+    // The server's answer is the same for a branch that is over and for one that is in use.
+    let is_ended = conn.end_prepared(&xid.to_string(), true).await?;
+    Ok(is_ended || !prepared(conn).await?.contains(&xid))
 }
 
 /// A number that nobody else has; `None` if the system has no random numbers.

@@ -44,6 +44,13 @@ impl Recovery {
         out
     }
 
+    /// The same without some branches.
+    pub fn without(&self, is_left_out: impl Fn(&Xid) -> bool) -> Recovery {
+        let mut seen = self.seen.clone();
+        seen.retain(|xid, _| !is_left_out(xid));
+        Recovery { seen }
+    }
+
     /// How many are prepared.
     pub fn len(&self) -> usize {
         self.seen.len()

@@ -9,6 +9,7 @@
 //! Most of it is text and decisions: [`UndoTable`] writes the definitions, [`Compensation`] says what to
 //! run next and reads the answers; [`setup`] and [`driver`] do the I/O.
 
+mod assigned;
 mod column;
 mod compensation;
 pub mod driver;
@@ -29,11 +30,11 @@ pub use obstacle::NotUndoable;
 pub use table::{Cascade, Surroundings, UndoTable};
 
 /// Settings of a connection that defines undo tables and triggers, or undoes: every value that a column can
-/// hold passes unchanged, and none is shortened in silence.
+/// hold passes unchanged, and none is shortened in silence or changed by a trigger of its table.
 pub const SESSION: [&str; 3] = [
     "SET SESSION sql_mode = 'STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', \
      time_zone = '+00:00', foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 2, \
-     wait_timeout = 10",
+     wait_timeout = 10, @shardwright_undoing = 1",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     // Servers want one where a DELETE names an alias.
     "USE shardwright_sys",

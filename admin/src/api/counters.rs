@@ -32,6 +32,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("epoch", "integer"),
                 ("prepared", "integer"),
                 ("prepared_oldest_ms", "integer"),
+                ("blocked", "integer"),
                 ("counts", "any"),
             ],
         },

@@ -30,8 +30,11 @@ pub struct ProxyCounters {
     pub epoch: u64,
     /// Branches of transactions that are prepared on some shard.
     pub prepared: u64,
-    /// For how many milliseconds the oldest of them has been.
+    /// For how many milliseconds the oldest of them has been that is not blocked.
     pub prepared_oldest_ms: u64,
+    /// Those of them that cannot be undone until a person decides; earlier versions do not say.
+    #[serde(default)]
+    pub blocked: u64,
     /// Counts since the start, by name.
     pub counts: BTreeMap<String, u64>,
 }

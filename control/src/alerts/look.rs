@@ -132,6 +132,15 @@ fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<Trouble
         );
         out.push(trouble("TransactionsInDoubt", "transactions", false, text));
     }
+    // Each proxy counts those of all shards.
+    let blocked = counters.proxies.iter().map(|p| p.blocked).max();
+    if let Some(blocked) = blocked.filter(|n| *n > 0) {
+        let text = format!(
+            "{blocked} of their branches cannot be undone, as others have changed their rows since, and \
+             stay partially committed: `shardctl txn list` names the rows, `shardctl txn resolve` decides"
+        );
+        out.push(trouble("TransactionsBlocked", "transactions", true, text));
+    }
 }
 
 async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<Trouble>) {
@@ -194,5 +203,40 @@ fn trouble(
         critical,
         text: text.into(),
         patience_ms: 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use admin_types::counters::ProxyCounters;
+
+    #[test]
+    fn a_blocked_branch_and_an_absent_home_are_two_alerts() {
+        let alerts = |prepared_oldest_ms, blocked| {
+            let proxies = vec![ProxyCounters {
+                proxy: "p1".into(),
+                incarnation: 1,
+                uptime_s: 1,
+                sessions: 0,
+                epoch: 1,
+                prepared: 1,
+                prepared_oldest_ms,
+                blocked,
+                counts: BTreeMap::new(),
+            }];
+            let (counters, mut out) = (
+                CounterList {
+                    proxies,
+                    ..CounterList::default()
+                },
+                Vec::new(),
+            );
+            in_doubt(&counters, &AlertsConfig::default(), &mut out);
+            out.iter().map(|t| (t.name, t.critical)).collect::<Vec<_>>()
+        };
+        assert_eq!(alerts(0, 0), []);
+        assert_eq!(alerts(0, 1), [("TransactionsBlocked", true)]);
+        assert_eq!(alerts(3_600_000, 0), [("TransactionsInDoubt", false)]);
     }
 }

@@ -23,9 +23,12 @@ pub struct Counters {
     /// Branches of transactions that are prepared on some shard; earlier versions do not say.
     #[serde(default)]
     pub prepared: u64,
-    /// For how many milliseconds the oldest of them has been.
+    /// For how many milliseconds the oldest of them has been that is not blocked.
     #[serde(default)]
     pub prepared_oldest_ms: u64,
+    /// Those of them that cannot be undone until a person decides.
+    #[serde(default)]
+    pub blocked: u64,
     /// Counts since the start, by name as in /metrics without prefix and suffix.
     pub counts: BTreeMap<String, u64>,
 }

@@ -130,6 +130,7 @@ impl Shared {
             epoch: self.epoch_of_all(),
             prepared,
             prepared_oldest_ms,
+            blocked: self.recovery.blocked(),
             counts: counts
                 .map(|(name, _, n)| (name.to_string(), n))
                 .chain(rules)

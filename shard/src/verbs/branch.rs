@@ -152,18 +152,25 @@ impl ServerConn {
         }
     }
 
-    /// Forgets decisions that are `kept_s` old, of transactions with a smaller gid, at most `max`; how many.
-    /// A gid says when the transaction began to use several shards, which can be long before its decision.
+    /// The server's time in seconds since 1970, by which it dates decisions.
+    pub async fn clock_s(&mut self) -> Result<u64, ShardError> {
+        let now = self.run_own("SELECT UNIX_TIMESTAMP()").await?.number();
+        now.ok_or_else(|| self.broken("its time is no number"))
+    }
+
+    /// Forgets decisions from before `decided_s` of its clock, of transactions with a smaller gid, at most
+    /// `max`; how many. A gid says when the transaction began to use several shards, which can be long before
+    /// its decision.
     pub async fn forget_decisions(
         &mut self,
         before: &str,
-        (committed, kept_s): (bool, u64),
+        (committed, decided_s): (bool, u64),
         max: u32,
     ) -> Result<u64, ShardError> {
         let state = if committed { "committed" } else { "aborted" };
         let sql = format!(
             "DELETE FROM shardwright_sys.branch WHERE gid < X'{before}' AND state = '{state}' \
-             AND decided < NOW() - INTERVAL {kept_s} SECOND ORDER BY gid LIMIT {max}"
+             AND UNIX_TIMESTAMP(decided) < {decided_s} ORDER BY gid LIMIT {max}"
         );
         let answer = self.run_own(&sql).await?;
         Ok(answer.ok.map_or(0, |ok| ok.affected_rows))

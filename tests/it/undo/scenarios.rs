@@ -124,6 +124,31 @@ pub const SCENARIOS: &[Scenario] = &[
             "DELETE FROM t WHERE id = 2",
         ],
     ),
+    // Triggers that assign columns, of every type and the key among them.
+    (
+        &[
+            TYPES,
+            "INSERT INTO types (t, b, m, f, d, bits, y, day, clock, at, c, v, x, z, long_text, bin, e, s, \
+             j, g) VALUES (255, 18446744073709551615, 1.000000000000000000000000000001, 1.1, 0.1e-300, \
+             0xffffffffffffffff, 1901, '0000-00-00', '-838:59:59', '2026-02-31 01:02:03.000001', 'é  ', \
+             'A ', 0x00ff00, 0x01, 'ж𝄞', 0x0027005c, 'c\\\\d', 'x,z', '{\"b\": 1.0}', POINT(1.1, -2))",
+            "INSERT INTO types (d, y, bits, e, s) VALUES (-0e0, 0, 0x31, 'B', ''), (NULL, NULL, 1, NULL, 'y')",
+            "CREATE TRIGGER later BEFORE UPDATE ON types FOR EACH ROW SET NEW.seq = OLD.seq + 1",
+            "CREATE TRIGGER earlier BEFORE UPDATE ON types FOR EACH ROW PRECEDES later SET NEW.t = 1, \
+             NEW.b = 2, NEW.m = 3, NEW.f = 4, NEW.d = 5, NEW.bits = 6, NEW.y = 2007, NEW.day = NOW(), \
+             NEW.clock = '8:00', NEW.at = NOW(), NEW.changed = '2020-01-01', NEW.c = 'c', NEW.v = 'v', \
+             NEW.x = 'x', NEW.z = 'z', NEW.long_text = 'l', NEW.bin = 'b', NEW.e = 'a', NEW.s = 'x', \
+             NEW.j = '1', NEW.g = NULL",
+            "CREATE TRIGGER moves BEFORE INSERT ON types FOR EACH ROW SET NEW.id = NEW.id + 100, \
+             NEW.v = CONCAT(NEW.v, '!')",
+        ],
+        &[
+            "UPDATE types SET `odd ``name` = id",
+            "UPDATE types SET v = 'w' WHERE id = 1",
+            "INSERT INTO types (id, v) VALUES (7, 'a'), (8, 'b')",
+            "DELETE FROM types WHERE id IN (2, 3, 107)",
+        ],
+    ),
     // Prepared statements; more rows than are undone at once.
     (
         &[

@@ -18,8 +18,10 @@ use std::rc::Rc;
 const CHANGES_MAX: usize = 1_000;
 
 /// Refusals that repeat for as long as others' rows are as they are: duplicate keys, foreign keys, checks,
-/// numbers out of range.
-const OF_ROWS: [u16; 10] = [1062, 1216, 1217, 1264, 1451, 1452, 1586, 1690, 3819, 4025];
+/// numbers out of range, and values that a trigger of the table cannot compute or store.
+const OF_ROWS: [u16; 15] = [
+    1048, 1062, 1216, 1217, 1264, 1292, 1365, 1366, 1406, 1451, 1452, 1586, 1690, 3819, 4025,
+];
 
 /// What a server said.
 #[derive(Debug, Clone, PartialEq, Eq)]

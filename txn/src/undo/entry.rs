@@ -57,7 +57,7 @@ pub(super) enum Fate {
     AsLeft,
     /// Somebody else has changed it after the transaction.
     Changed,
-    /// The same, and there is no amount between the values: one of them is NULL.
+    /// The same, and there is no amount between the values: one of them is NULL, or triggers compute columns.
     ChangedFromNull,
 }
 

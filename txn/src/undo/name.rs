@@ -12,6 +12,8 @@ pub(super) const PROVISIONAL: &str = "shardwright_sys.provisional";
 pub(super) const GID: &str = "@shardwright_gid";
 /// The user variable that is 1 while statements change numbers by an amount only (`n = n + 5`).
 pub(super) const RELATIVE: &str = "@shardwright_relative";
+/// The user variable that is 1 on connections that undo.
+pub(super) const UNDOING: &str = "@shardwright_undoing";
 
 /// Whose rights the triggers have: an account as which nobody can log in.
 pub(super) const DEFINER: &str = "`shardwright_undo`@`shardwright_undo`";
@@ -48,10 +50,11 @@ pub(super) fn trigger(table: &TableName, event: &str) -> String {
 }
 
 /// Takes away from the triggers' account what it had because of a table.
-pub(super) fn revoke(table: &TableName) -> [String; 2] {
+pub(super) fn revoke(table: &TableName) -> [String; 3] {
     let changed = quote_qualified(&table.database, &table.table);
     [
         format!("REVOKE INSERT ON {} FROM {DEFINER}", undo_table(table)),
         format!("REVOKE SELECT, TRIGGER ON {changed} FROM {DEFINER}"),
+        format!("REVOKE UPDATE ON {changed} FROM {DEFINER}"),
     ]
 }

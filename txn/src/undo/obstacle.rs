@@ -11,7 +11,7 @@ pub enum NotUndoable {
     NotTransactional(String),
     /// It has a column of a name that undo tables have for themselves.
     Column(&'static str),
-    /// A trigger of the table would run again when its rows are put back.
+    /// A trigger of the table does more than assign columns, and would do so again when rows are put back.
     Trigger(String),
 }
 
@@ -28,7 +28,8 @@ impl Display for NotUndoable {
             NotUndoable::Trigger(name) => {
                 write!(
                     f,
-                    "it has a trigger, {name}, which would run again when rows are put back"
+                    "it has a trigger, {name}, which does more than assign columns of its row, and would \
+                     run again when rows are put back"
                 )
             }
         }

@@ -64,6 +64,10 @@ impl ProvisionalBranches {
         self.found.contains_key(xid)
     }
 
+    pub(crate) fn is_blocked(&self, xid: &Xid) -> bool {
+        self.found.get(xid).is_some_and(Option::is_some)
+    }
+
     /// Branches that wait for a person's decision.
     pub(crate) fn blocked(&self) -> usize {
         self.found.values().flatten().count()

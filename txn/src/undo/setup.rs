@@ -1,6 +1,7 @@
 //! Makes and drops undo tables and their triggers on a shard. All of it may be interrupted anywhere, and
 //! begun by several proxies at once.
 
+use super::assigned::AROUND;
 use super::name::{PROVISIONAL, SCHEMA, revoke, trigger, undo_table};
 use super::{Cascade, NotUndoable, Surroundings, UndoTable, needed};
 use catalog::TableName;
@@ -55,9 +56,10 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
         Some(Err(why)) => return Ok(Kept::Never(why)),
         Some(Ok(undo)) => undo,
     };
-    let there = triggers(conn, table).await?;
+    let there = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
+    let wanted = undo.triggers();
     let fits = comment(conn, table).await? == Some(undo.comment());
-    if fits && there.len() == EVENTS.len() {
+    if fits && there.len() == wanted.len() {
         return Ok(Kept::Ready);
     }
     if statement_based(conn).await? {
@@ -72,7 +74,7 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
     for sql in [undo.create()].iter().chain(&undo.grant()) {
         conn.run(sql).await?;
     }
-    for (name, sql) in undo.triggers() {
+    for (name, sql) in wanted {
         if fits && there.contains(&name) {
             continue;
         }
@@ -107,10 +109,7 @@ pub(super) async fn remove(
     conn: &mut ServerConn,
     table: &TableName,
 ) -> Result<Option<String>, ShardError> {
-    for name in triggers(conn, table).await? {
-        let name = quote_qualified(&table.database, &name);
-        conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
-    }
+    drop_triggers(conn, table, &EVENTS).await?;
     if comment(conn, table).await?.is_none() {
         return Ok(None);
     }
@@ -122,6 +121,8 @@ pub(super) async fn remove(
     if conn.run(&sql).await?.number() != Some(0) {
         return Ok(Some("a transaction that changed it is in doubt".into()));
     }
+    // Only now: an undo needs them.
+    drop_triggers(conn, table, &AROUND).await?;
     for sql in revoke(table) {
         match conn.run(&sql).await {
             Err(ShardError::Server { err, .. }) if NO_GRANT.contains(&err.code) => {}
@@ -130,6 +131,18 @@ pub(super) async fn remove(
     }
     conn.run(&format!("DROP TABLE IF EXISTS {images}")).await?;
     Ok(None)
+}
+
+async fn drop_triggers(
+    conn: &mut ServerConn,
+    table: &TableName,
+    kinds: &[&str],
+) -> Result<(), ShardError> {
+    for name in triggers(conn, table, kinds).await? {
+        let name = quote_qualified(&table.database, &name);
+        conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn lock(conn: &mut ServerConn) -> Result<bool, ShardError> {
@@ -158,9 +171,16 @@ async fn texts(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, Sha
     answer.text_rows().map_err(|e| conn.broken(e))
 }
 
-/// Undo's triggers of a table that are there.
-async fn triggers(conn: &mut ServerConn, table: &TableName) -> Result<Vec<String>, ShardError> {
-    let names = EVENTS.map(|event| format!("'{}'", trigger(table, event)));
+/// Undo's triggers of these kinds that a table has.
+async fn triggers(
+    conn: &mut ServerConn,
+    table: &TableName,
+    kinds: &[&str],
+) -> Result<Vec<String>, ShardError> {
+    let names = kinds
+        .iter()
+        .map(|kind| format!("'{}'", trigger(table, kind)));
+    let names: Vec<String> = names.collect();
     let sql = format!(
         "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({})",
@@ -237,12 +257,18 @@ async fn cascades(
     Ok(found)
 }
 
-/// The average length of a table's rows, as the server estimates it.
+/// The average length of a table's rows, as the server estimates it. Of an empty table, which a load is about
+/// to fill, it has no estimate: then texts count with their declared length up to 255, the rest with 8.
 pub async fn row_bytes(conn: &mut ServerConn, table: &TableName) -> Result<u64, ShardError> {
-    let sql = format!(
-        "SELECT AVG_ROW_LENGTH FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
+    let is_it = format!(
+        "TABLE_SCHEMA = {} AND TABLE_NAME = {}",
         quote_string(&table.database, false),
         quote_string(&table.table, false)
+    );
+    let sql = format!(
+        "SELECT IF(AVG_ROW_LENGTH > 0, AVG_ROW_LENGTH, \
+         (SELECT SUM(LEAST(COALESCE(CHARACTER_MAXIMUM_LENGTH, 8), 255)) \
+         FROM information_schema.COLUMNS WHERE {is_it})) FROM information_schema.TABLES WHERE {is_it}"
     );
     Ok(conn.run(&sql).await?.number().unwrap_or(0))
 }

@@ -69,6 +69,12 @@ impl UndoTable {
             let null = ["t", "old", "kept"].map(|row| format!("{row}.{name} IS NULL"));
             let null = null.join(" OR ");
             match change {
+                // What a trigger has assigned since may follow from any column, the transaction's too: every
+                // later change of the row is in the way, and none is an amount.
+                Change::Update if self.is_assigned_by_updates() => format!(
+                    "IF({as_left}, IF({}, '=', 'l'), 'n')",
+                    column::same(c, "old", "kept")
+                ),
                 Change::Update => format!(
                     "IF({}, '=', IF({as_left}, 'l', IF({null}, 'n', 'c')))",
                     column::same(c, "old", "kept")

@@ -1,5 +1,6 @@
 //! The undo table of a table, and whether there can be one.
 
+use super::assigned::Assigned;
 use super::column;
 use super::name;
 use super::obstacle::NotUndoable;
@@ -46,6 +47,8 @@ pub struct UndoTable {
     pub(super) unique: Vec<usize>,
     /// What its triggers must refuse, as it could not be undone.
     pub(super) cascades: Vec<Cascade>,
+    /// What the table's own triggers assign.
+    pub(super) assigned: Vec<Assigned>,
 }
 
 impl UndoTable {
@@ -58,9 +61,6 @@ impl UndoTable {
         if !around.engine.eq_ignore_ascii_case("InnoDB") {
             return Err(NotUndoable::NotTransactional(around.engine.clone()));
         }
-        if let Some(t) = definition.triggers.first() {
-            return Err(NotUndoable::Trigger(t.name.clone()));
-        }
         if let Some(name) = OWN.iter().find(|n| definition.column(n).is_some()) {
             return Err(NotUndoable::Column(name));
         }
@@ -70,6 +70,7 @@ impl UndoTable {
             .ok_or(NotUndoable::NoPrimaryKey)?;
         let kept = |c: &&Column| c.generated.is_none() || primary.has(&c.name);
         let columns: Vec<Column> = definition.columns.iter().filter(kept).cloned().collect();
+        let assigned = Assigned::of(&definition.triggers, &columns)?;
         let place = |name: &String| {
             let mut columns = columns.iter();
             columns.position(|c| c.name.eq_ignore_ascii_case(name))
@@ -87,6 +88,7 @@ impl UndoTable {
             unique: unique.collect(),
             columns,
             cascades: around.cascades.clone(),
+            assigned,
         })
     }
 
@@ -104,7 +106,8 @@ impl UndoTable {
     fn shape(&self) -> String {
         let columns = self.columns.iter().map(column::kept);
         let key = self.key.iter().map(|i| format!(", {i}"));
-        let definition: String = columns.chain(key).collect();
+        let assigned = self.assigned.iter().map(Assigned::shape);
+        let definition: String = columns.chain(key).chain(assigned).collect();
         format!("{:016x}", name::number(definition.bytes()))
     }
 

@@ -16,10 +16,10 @@ const EVENTS: [(&str, Images); 3] = [
 ];
 
 impl UndoTable {
-    /// Names of the triggers and the statements that make them, one for each event. They run behind all
-    /// others, so they see what is stored.
-    pub fn triggers(&self) -> [(String, String); 3] {
-        EVENTS.map(|(event, images)| {
+    /// Names of the triggers and the statements that make them, in the order in which they are made. Those
+    /// that keep images, one for each event, run behind all others, so they see what is stored.
+    pub fn triggers(&self) -> Vec<(String, String)> {
+        let keeping = EVENTS.map(|(event, images)| {
             let name = name::trigger(&self.table, event);
             let sql = format!(
                 "CREATE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW {}",
@@ -28,16 +28,24 @@ impl UndoTable {
                 self.keep(event, images)
             );
             (name, sql)
-        })
+        });
+        let around = self.assigned.iter().flat_map(|a| a.triggers(&self.table));
+        around.chain(keeping).collect()
     }
 
     /// Makes the account whose rights the triggers have, with those that they need.
     pub fn grant(&self) -> [String; 3] {
         let table = quote_qualified(&self.table.database, &self.table.table);
+        // To assign a column of NEW needs it.
+        let update = if self.assigned.is_empty() {
+            ""
+        } else {
+            ", UPDATE"
+        };
         [
             format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
             format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
-            format!("GRANT SELECT, TRIGGER ON {table} TO {DEFINER}"),
+            format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
         ]
     }
 

@@ -1,4 +1,5 @@
-//! Shards as far as COMMIT is concerned. What they do is compared with real servers in `tests/it/atomic.rs`.
+//! Shards as far as COMMIT is concerned. What the model takes for granted is tried on real servers in
+//! `tests/it/atomic/facts.rs`; no test runs the same steps on both.
 
 use catalog::ShardId;
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,12 +9,14 @@ use catalog::ShardId;
 use errors::TransactionError;
 use shard::{CallStep, ServerConn, ShardError};
 use std::time::{Duration, Instant};
-use txn::Gid;
 use txn::commit::{BranchAnswer, Commit, CommitStep, CommitVerdict};
 use txn::recovery::Decision;
+use txn::{Gid, Xid};
 
 /// Between two attempts to reach a home shard that was lost.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Between two attempts to commit a branch whose server has not noticed yet that its connection is lost.
+const COMMIT_AGAIN: Duration = Duration::from_millis(10);
 
 /// What a round sends to each of its branches.
 #[derive(Clone, Copy)]
@@ -55,6 +57,7 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
     let mut passing = None;
     // Branches that have committed before home, and are undone if it does not follow.
     let (mut provisional, mut undone) = (Vec::new(), Ok(()));
+    let began = Instant::now();
     let verdict = loop {
         let (mut list, request) = match step {
             CommitStep::Done(verdict) => break verdict,
@@ -82,7 +85,10 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
                     None => ask_home(s, gid).await,
                     Some(_) => BranchAnswer::Lost(ENDED.to_string()),
                 };
-                step = commit.next(&[(home, answer)]);
+                step = match answer {
+                    BranchAnswer::Aborted if may_be_forgotten(s, began) => unknown(home),
+                    answer => commit.next(&[(home, answer)]),
+                };
                 continue;
             }
         };
@@ -100,12 +106,60 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
         }
         step = commit.next(&answers);
     };
+    if let CommitVerdict::Committed { late } = &verdict {
+        let prepared = branches
+            .iter()
+            .filter(|b| b.wrote && late.contains(&b.shard));
+        commit_late(s, gid, prepared.map(|b| b.shard).collect()).await;
+    }
     drop(passing);
     s.branches.calls.begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         provisional::forget(s, gid, branches);
     }
     conclude(s, gid, verdict, (ended, undone))
+}
+
+/// True if a proxy was held up for so long since COMMIT began that others may have completed the transaction
+/// and forgotten its decision: then home says "aborted" of it too.
+fn may_be_forgotten(s: &Session, began: Instant) -> bool {
+    began.elapsed() > s.worker.shared.transactions.decisions_relied_on()
+}
+
+/// Branches that still wait are left to recovery: no decision is forgotten while there is one.
+fn unknown(home: ShardId) -> CommitStep {
+    let why = "its answer was lost, and the decision may be forgotten by now \
+               (transactions.decisions_kept_s); the other shards have done the same";
+    CommitStep::Done(CommitVerdict::Unknown {
+        shard: home,
+        why: why.to_string(),
+    })
+}
+
+/// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads
+/// what it wrote. A shard that cannot be reached shows no rows either, and is left to recovery.
+async fn commit_late(s: &Session, gid: Gid, shards: Vec<ShardId>) {
+    if shards.is_empty() {
+        return;
+    }
+    let worker = &s.worker;
+    let commit = async |shard| -> Result<(), ShardError> {
+        let mut conn = worker.own_conn(&worker.catalog(), shard).await?;
+        while !txn::driver::commit_prepared(&mut conn, Xid { gid, shard }).await? {
+            tokio::time::sleep(COMMIT_AGAIN).await;
+        }
+        Ok(())
+    };
+    let all = async {
+        for shard in shards {
+            if let Err(error) = commit(shard).await {
+                tracing::debug!(%gid, %error, "a branch was not committed over another connection");
+            }
+        }
+    };
+    let bounded = tokio::time::timeout(worker.shared.transactions.decision_wait(), all);
+    // Whatever ends the wait, the transaction is committed and recovery does the rest.
+    let _ = unless_gone(worker, &s.io, &s.client.info, bounded).await;
 }
 
 const ENDED: &str = "the session was ended before it answered";
