@@ -21,11 +21,15 @@ fn cluster() -> &'static Cluster {
     CLUSTER.get_or_init(|| Cluster::start("aborted", 2, &[]))
 }
 
+async fn two_sessions(mode: &str) -> [Conn; 2] {
+    two_sessions_at(cluster(), mode).await
+}
+
 /// Two sessions of a new database, whose table `t` has row 1 on the first shard and row 2 on the second.
-pub async fn two_sessions(mode: &str) -> [Conn; 2] {
+pub async fn two_sessions_at(cluster: &Cluster, mode: &str) -> [Conn; 2] {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     let db = format!("db{}", NEXT.fetch_add(1, Ordering::Relaxed));
-    let (mut a, mut b) = (connect(cluster().port).await, connect(cluster().port).await);
+    let (mut a, mut b) = (connect(cluster.port).await, connect(cluster.port).await);
     run(&mut a, &[&format!("CREATE DATABASE {db}")]).await;
     let mode = format!("SET shardwright_transaction_mode = {mode}");
     for c in [&mut a, &mut b] {

@@ -16,7 +16,11 @@ fn cluster() -> &'static Cluster {
 /// A session in a database of its own, which ends transactions without XA; a connection to each shard, and a
 /// key of table `t` on each.
 async fn session(name: &str) -> (Conn, [Conn; 2], [u32; 2]) {
-    let mut c = connect(cluster().port).await;
+    session_at(cluster(), name).await
+}
+
+async fn session_at(cluster: &Cluster, name: &str) -> (Conn, [Conn; 2], [u32; 2]) {
+    let mut c = connect(cluster.port).await;
     for sql in [
         &format!("CREATE DATABASE {name}"),
         &format!("USE {name}"),
@@ -26,7 +30,7 @@ async fn session(name: &str) -> (Conn, [Conn; 2], [u32; 2]) {
         c.query_drop(sql).await.unwrap();
     }
     let mut behind = Vec::new();
-    for server in servers_of(cluster(), 2) {
+    for server in servers_of(cluster, 2) {
         let mut shard = connect(server.port).await;
         shard.query_drop(format!("USE {name}")).await.unwrap();
         behind.push(shard);
@@ -271,6 +275,42 @@ async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person()
         listed(&mut c, &gid, None).await;
         assert_eq!(number(&mut c, &value).await, Some(left), "{decision}");
     }
+}
+
+/// Each of them has the table in use when it finds that the triggers are missing, and the next is waiting.
+#[tokio::test]
+async fn triggers_are_made_although_every_transaction_reads_before_it_writes() {
+    // Its own: a server makes the triggers of one table at a time.
+    let cluster = Cluster::start("readers", 2, &[]);
+    let (mut c, _, [a, b]) = session_at(&cluster, "readers").await;
+    for id in [a, b] {
+        run(&mut c, &[&format!("INSERT INTO t VALUES ({id}, 0)")]).await;
+    }
+    let client = async || {
+        let mut c = connect(cluster.port).await;
+        run(
+            &mut c,
+            &[
+                "USE readers",
+                "SET shardwright_transaction_mode = compensating",
+            ],
+        )
+        .await;
+        let [first, second] = [a, b].map(|id| format!("UPDATE t SET v = v + 1 WHERE id = {id}"));
+        let read = format!("SELECT v FROM t WHERE id = {b} FOR UPDATE");
+        for _ in 0..8 {
+            run(&mut c, &["BEGIN", &first, &read]).await;
+            match c.query_drop(&second).await {
+                Ok(()) => return run(&mut c, &["COMMIT"]).await,
+                Err(mysql_async::Error::Server(e)) if e.code == 1213 => {}
+                Err(e) => panic!("{e}"),
+            }
+        }
+        panic!("the triggers are never made");
+    };
+    tokio::join!(client(), client(), client());
+    assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(6));
+    cluster.stop();
 }
 
 /// A server says that something of a session changed when its connection meets our triggers first.

@@ -2,15 +2,25 @@
 //! docs/transactions.md. An anomaly that can happen is shown too, so that the table there stays true.
 //! What differs between the modes, while a COMMIT is on its way, is in `aborted/anomalies.rs`.
 
-use crate::aborted::{MODES, two_sessions};
-use crate::cluster::{connect, database, error_of, shared};
+use crate::aborted::{MODES, two_sessions_at};
+use crate::cluster::{Cluster, connect, database, error_of, shared};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+
+/// In a cluster of their own: tests of the shared one expect no triggers of the proxies.
+async fn two_sessions(mode: &str) -> [Conn; 2] {
+    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
+    two_sessions_at(
+        CLUSTER.get_or_init(|| Cluster::start("isolation", 2, &[])),
+        mode,
+    )
+    .await
+}
 
 /// Each of these with each mode.
 fn in_each_mode<T: Copy>(all: &[T]) -> Vec<(&'static str, T)> {

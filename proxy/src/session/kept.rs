@@ -41,11 +41,11 @@ impl Branches {
             return Err(TransactionError::TooMuchToUndo { limit }.into());
         }
         for table in tables.iter() {
-            let mut made = worker.keep_images(shard, table).await;
+            let mut made = worker.keep_images(shard, table, true).await;
             if matches!(made, Ok(Kept::Busy(_))) {
                 // It may be this transaction that uses the table: the next attempt finds all prepared.
                 self.rollback_all().await;
-                made = worker.keep_images(shard, table).await;
+                made = worker.keep_images(shard, table, false).await;
                 let why = match made {
                     Ok(Kept::Busy(why)) => why,
                     Err(e) => e.to_string(),

@@ -7,14 +7,16 @@ use shard::ShardError;
 use std::time::Instant;
 use txn::undo::driver::connect;
 use txn::undo::needed::relied_on;
-use txn::undo::setup::{Kept, keep_images, row_bytes};
+use txn::undo::setup::{Kept, keep_images, keep_images_or_give_way, row_bytes};
 
 impl Worker {
-    /// Sees to it that a shard keeps images of what changes in a table from now on.
+    /// Sees to it that a shard keeps images of what changes in a table from now on. A caller `in_transaction`
+    /// may have the table in use, and gets [`Kept::Busy`] where another waits for it.
     pub(crate) async fn keep_images(
         &self,
         shard: ShardId,
         table: &TableName,
+        in_transaction: bool,
     ) -> Result<Kept, ShardError> {
         let (catalog, known) = (self.catalog(), &self.kept_tables);
         if known.epoch.replace(catalog.epoch) != catalog.epoch {
@@ -38,7 +40,10 @@ impl Worker {
         };
         let since = Instant::now();
         let mut conn = connect(handle.strongest()).await?;
-        let kept = keep_images(&mut conn, table, kept_for).await?;
+        let kept = match in_transaction {
+            true => keep_images_or_give_way(&mut conn, table, kept_for).await?,
+            false => keep_images(&mut conn, table, kept_for).await?,
+        };
         if kept == Kept::Ready && known.epoch.get() == catalog.epoch {
             let row_bytes = row_bytes(&mut conn, table).await?;
             known.put(

@@ -109,6 +109,13 @@ async fn a_dirty_write_of_another_value_leaves_a_part_for_a_person() {
         "{text}"
     );
     assert_eq!(values(&mut b).await, [0, 7]);
+    // There is no moment at which the shards agree.
+    assert_eq!(
+        error_of(&mut b, "START TRANSACTION WITH CONSISTENT SNAPSHOT")
+            .await
+            .0,
+        1205
+    );
     // It is not taken for one whose home is away, however long it waits.
     counters_come_to(|blocked, _| blocked == 1).await;
     tokio::time::sleep(Duration::from_millis(1_500)).await;

@@ -95,7 +95,8 @@ async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
     // The second trigger is made while the shard keeps images of the table.
     let mark =
         "CREATE TRIGGER marks BEFORE INSERT ON g FOR EACH ROW SET NEW.v = CONCAT(NEW.v, '!')";
-    let count = "CREATE TRIGGER counts BEFORE UPDATE ON g FOR EACH ROW SET NEW.n = OLD.n + 1, NEW.at = NOW(6)";
+    let count = "CREATE TRIGGER counts BEFORE UPDATE ON g FOR EACH ROW \
+         SET NEW.n = OLD.n + 1, NEW.at = NOW(6)";
     run(&mut c, &[table, mark]).await;
     is_undone_then_stays(&mut c, &insert).await;
     run(&mut c, &[count]).await;

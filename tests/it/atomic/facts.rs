@@ -213,7 +213,12 @@ pub async fn hold_on(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
     )
     .await;
     prepare(&mut prepared, "c", "INSERT INTO t VALUES (62)").await;
-    let mut c = session(crash()).await;
+    let (port, until) = (crash(), Instant::now() + 2 * SETTLED);
+    while let Err(e) = try_connect(port, "root", "").await {
+        assert!(Instant::now() < until, "the server does not come back: {e}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let mut c = session(port).await;
     assert!(has(&mut c, 60).await && !has(&mut c, 61).await && !has(&mut c, 62).await);
     run(&mut c, &["XA COMMIT 'c'"]).await;
     assert!(has(&mut c, 62).await);

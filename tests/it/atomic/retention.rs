@@ -126,6 +126,7 @@ async fn what_is_forgotten_without_xa() {
     let mut c = log_in(proxy.port).await.unwrap();
     transaction(&mut c, &bed.keys, 1).await.unwrap();
     abandoned_images_go(&mut bed).await;
+    a_blocked_branch_keeps_no_other_decision(&mut bed).await;
 
     // Home commits, and its answer is lost. The question that follows arrives when the other proxy has
     // completed the transaction and forgotten it: that home has no decision does not mean "rolled back".
@@ -146,6 +147,31 @@ async fn what_is_forgotten_without_xa() {
     assert!(bed.settled().await.iter().all(|there| there.contains(&2)));
     drop((c, proxy, other));
     bed.cluster.stop();
+}
+
+/// It may wait for days, and its own decision is there.
+async fn a_blocked_branch_keeps_no_other_decision(bed: &mut Bed) {
+    let blocked = gid(21);
+    let all = [
+        &format!("SET @shardwright_gid = X'{blocked}'"),
+        "BEGIN",
+        &format!("INSERT INTO bank.moves VALUES ({}, 21)", bed.keys[1]),
+        &format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{blocked}')"),
+        "SET @shardwright_gid = NULL",
+        // Without an image: to the undo it is a change by another.
+        "DELETE FROM bank.moves WHERE tx = 21",
+        "COMMIT",
+    ];
+    run(&mut bed.behind[1], &all).await;
+    bed.settled_or_blocked().await;
+    decided(&mut bed.behind[0], 22, "committed", 1).await;
+    comes_to(&mut bed.behind[0], &decisions(22), 0).await;
+    let mut dba = connect(bed.cluster.port).await;
+    run(
+        &mut dba,
+        &[&format!("RESOLVE TRANSACTION '{blocked}' UNDO")],
+    )
+    .await;
 }
 
 /// Images of a transaction that committed on one shard alone stay behind if its proxy dies.

@@ -1,5 +1,5 @@
-//! Clients move money between accounts on several shards, all of them the same few, while proxies and shards die:
-//! none is lost and none is made, and nothing is left for a person to decide.
+//! Clients move money between accounts on several shards, all of them the same few, while proxies and shards
+//! die: none is lost and none is made, and nothing is left for a person to decide.
 
 use super::bed::log_in;
 use super::{Bed, Trap, rounds};

@@ -15,19 +15,12 @@ use std::time::{Duration, Instant};
 const SETTLED: Duration = Duration::from_secs(30);
 
 /// The mode, the request at which the proxy dies, whether that still arrives, and whether the transaction
-/// stays.
-const DEATHS: [(&str, &str, bool, bool); 6] = [
+/// stays. On MySQL, whose XA outlives crashes, mode `compensating` is `xa`.
+const DEATHS: [(&str, &str, bool, bool); 4] = [
     ("xa", "XA PREPARE", true, false),
     ("xa", "'committed', SYSDATE", false, false),
-    ("xa", "'committed', SYSDATE", true, true),
-    ("xa", "XA COMMIT", false, true),
-    (
-        "compensating",
-        "shardwright_sys.provisional (gid)",
-        true,
-        false,
-    ),
-    ("compensating", "'committed', SYSDATE", true, true),
+    ("auto", "'committed', SYSDATE", true, true),
+    ("compensating", "XA COMMIT", false, true),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

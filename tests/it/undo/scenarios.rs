@@ -132,7 +132,8 @@ pub const SCENARIOS: &[Scenario] = &[
              j, g) VALUES (255, 18446744073709551615, 1.000000000000000000000000000001, 1.1, 0.1e-300, \
              0xffffffffffffffff, 1901, '0000-00-00', '-838:59:59', '2026-02-31 01:02:03.000001', 'é  ', \
              'A ', 0x00ff00, 0x01, 'ж𝄞', 0x0027005c, 'c\\\\d', 'x,z', '{\"b\": 1.0}', POINT(1.1, -2))",
-            "INSERT INTO types (d, y, bits, e, s) VALUES (-0e0, 0, 0x31, 'B', ''), (NULL, NULL, 1, NULL, 'y')",
+            "INSERT INTO types (d, y, bits, e, s) VALUES (-0e0, 0, 0x31, 'B', ''), \
+             (NULL, NULL, 1, NULL, 'y')",
             "CREATE TRIGGER later BEFORE UPDATE ON types FOR EACH ROW SET NEW.seq = OLD.seq + 1",
             "CREATE TRIGGER earlier BEFORE UPDATE ON types FOR EACH ROW PRECEDES later SET NEW.t = 1, \
              NEW.b = 2, NEW.m = 3, NEW.f = 4, NEW.d = 5, NEW.bits = 6, NEW.y = 2007, NEW.day = NOW(), \

@@ -34,7 +34,8 @@ pub(super) fn number(text: impl Iterator<Item = u8>) -> u64 {
     })
 }
 
-fn of_table(table: &TableName) -> u64 {
+/// What the names of a table's undo table and triggers end with.
+pub(super) fn of_table(table: &TableName) -> u64 {
     let database = table.database.bytes();
     number(database.chain([0]).chain(table.table.bytes()))
 }

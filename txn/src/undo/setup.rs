@@ -2,7 +2,7 @@
 //! begun by several proxies at once.
 
 use super::assigned::AROUND;
-use super::name::{PROVISIONAL, SCHEMA, revoke, trigger, undo_table};
+use super::name::{PROVISIONAL, SCHEMA, of_table, revoke, trigger, undo_table};
 use super::{Cascade, NotUndoable, Surroundings, UndoTable, needed};
 use catalog::TableName;
 use shard::account::lock_name;
@@ -14,6 +14,10 @@ use std::time::Duration;
 const LOCK: &str = "undo";
 /// How long it is waited for.
 const LOCK_S: u32 = 5;
+/// How often a transaction that waits for it checks whether it is in the way of the holder.
+const CHECKS_PER_S: u32 = 10;
+/// It gives way when the holder has waited so long for the table: well before that one gives up.
+const GIVE_WAY_MS: u32 = 200;
 /// What REVOKE says where there is nothing to take away: no such account, privilege, table.
 const NO_GRANT: [u16; 6] = [1133, 1141, 1146, 1147, 1269, 3162];
 const EVENTS: [&str; 3] = ["insert", "update", "delete"];
@@ -39,7 +43,42 @@ pub async fn keep_images(
     table: &TableName,
     kept: Duration,
 ) -> Result<Kept, ShardError> {
-    if !lock(conn).await? {
+    let is_locked = lock(conn).await?;
+    keep_under_lock(conn, is_locked, table, kept).await
+}
+
+/// The same for a transaction that may have used the table already. It does not wait for another that makes
+/// the triggers and waits for the table: with one such transaction after the other they would never be made.
+pub async fn keep_images_or_give_way(
+    conn: &mut ServerConn,
+    table: &TableName,
+    kept: Duration,
+) -> Result<Kept, ShardError> {
+    let name = lock_name(LOCK);
+    let try_lock = format!("SELECT GET_LOCK({name}, 1 / {CHECKS_PER_S})");
+    // The names of a table's triggers end alike.
+    let holder_waits = format!(
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK({name}) \
+         AND STATE = 'Waiting for table metadata lock' AND TIME_MS > {GIVE_WAY_MS} AND INFO LIKE '%{:016x}%'",
+        of_table(table)
+    );
+    let mut is_locked = false;
+    for _ in 0..LOCK_S * CHECKS_PER_S {
+        is_locked = conn.run(&try_lock).await?.number() == Some(1);
+        if is_locked || conn.run(&holder_waits).await?.number() != Some(0) {
+            break;
+        }
+    }
+    keep_under_lock(conn, is_locked, table, kept).await
+}
+
+async fn keep_under_lock(
+    conn: &mut ServerConn,
+    is_locked: bool,
+    table: &TableName,
+    kept: Duration,
+) -> Result<Kept, ShardError> {
+    if !is_locked {
         return Ok(Kept::Busy("another proxy does the same".into()));
     }
     let done = match make(conn, table).await {

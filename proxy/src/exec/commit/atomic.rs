@@ -81,14 +81,7 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
                     // Recovery locks their rows for as long as home is away.
                     s.worker.shared.recovery.hurry(gid);
                 }
-                let answer = match &ended {
-                    None => ask_home(s, gid).await,
-                    Some(_) => BranchAnswer::Lost(ENDED.to_string()),
-                };
-                step = match answer {
-                    BranchAnswer::Aborted if may_be_forgotten(s, began) => unknown(home),
-                    answer => commit.next(&[(home, answer)]),
-                };
+                step = ask(s, gid, &mut commit, began, ended.is_some()).await;
                 continue;
             }
         };
@@ -106,12 +99,7 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
         }
         step = commit.next(&answers);
     };
-    if let CommitVerdict::Committed { late } = &verdict {
-        let prepared = branches
-            .iter()
-            .filter(|b| b.wrote && late.contains(&b.shard));
-        commit_late(s, gid, prepared.map(|b| b.shard).collect()).await;
-    }
+    commit_late(s, gid, &verdict, branches).await;
     drop(passing);
     s.branches.calls.begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
@@ -120,39 +108,58 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
     conclude(s, gid, verdict, (ended, undone))
 }
 
-/// True if a proxy was held up for so long since COMMIT began that others may have completed the transaction
-/// and forgotten its decision: then home says "aborted" of it too.
-fn may_be_forgotten(s: &Session, began: Instant) -> bool {
-    began.elapsed() > s.worker.shared.transactions.decisions_relied_on()
-}
-
-/// Branches that still wait are left to recovery: no decision is forgotten while there is one.
-fn unknown(home: ShardId) -> CommitStep {
-    let why = "its answer was lost, and the decision may be forgotten by now \
-               (transactions.decisions_kept_s); the other shards have done the same";
-    CommitStep::Done(CommitVerdict::Unknown {
-        shard: home,
-        why: why.to_string(),
-    })
+/// What follows when the answer of home to a COMMIT that `began` then was lost.
+async fn ask(
+    s: &mut Session,
+    gid: Gid,
+    commit: &mut Commit,
+    began: Instant,
+    is_ended: bool,
+) -> CommitStep {
+    let answer = match is_ended {
+        false => ask_home(s, gid).await,
+        true => BranchAnswer::Lost(ENDED.to_string()),
+    };
+    // While this proxy was held up, others may have completed the transaction and forgotten its decision:
+    // then home says "aborted" too. Branches that still wait are left to recovery, as theirs is kept.
+    let may_be_forgotten = began.elapsed() > s.worker.shared.transactions.decisions_relied_on();
+    if answer == BranchAnswer::Aborted && may_be_forgotten {
+        let why = "its answer was lost, and the decision may be forgotten by now \
+                   (transactions.decisions_kept_s); the other shards end as it did";
+        let (shard, why) = (gid.home(), why.to_string());
+        return CommitStep::Done(CommitVerdict::Unknown { shard, why });
+    }
+    commit.next(&[(gid.home(), answer)])
 }
 
 /// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads
-/// what it wrote. A shard that cannot be reached shows no rows either, and is left to recovery.
-async fn commit_late(s: &Session, gid: Gid, shards: Vec<ShardId>) {
-    if shards.is_empty() {
-        return;
-    }
+/// what it wrote. A shard that is down or cannot be reached is left to recovery.
+async fn commit_late(s: &Session, gid: Gid, verdict: &CommitVerdict, branches: &[Branch]) {
+    let late = match verdict {
+        CommitVerdict::Committed { late } if !late.is_empty() => late,
+        _ => return,
+    };
+    let prepared = branches
+        .iter()
+        .filter(|b| b.wrote && late.contains(&b.shard));
     let worker = &s.worker;
     let commit = async |shard| -> Result<(), ShardError> {
-        let mut conn = worker.own_conn(&worker.catalog(), shard).await?;
+        let (catalog, known) = (worker.catalog(), worker.shared.shards());
+        if known
+            .get(catalog.shard_name(shard))
+            .is_some_and(|h| h.health.is_down())
+        {
+            return Ok(());
+        }
+        let mut conn = worker.own_conn(&catalog, shard).await?;
         while !txn::driver::commit_prepared(&mut conn, Xid { gid, shard }).await? {
             tokio::time::sleep(COMMIT_AGAIN).await;
         }
         Ok(())
     };
     let all = async {
-        for shard in shards {
-            if let Err(error) = commit(shard).await {
+        for branch in prepared {
+            if let Err(error) = commit(branch.shard).await {
                 tracing::debug!(%gid, %error, "a branch was not committed over another connection");
             }
         }
