@@ -22,8 +22,14 @@ async fn is_undone_then_stays(c: &mut Conn, sql: &str) {
     run(c, &BEGIN).await;
     run(c, &[sql]).await;
     let meanwhile = async { provisional = contents(&mut shards[1]).await };
-    let (error, _) = refused_commit(c, meanwhile).await;
-    assert_eq!(error.0, 1213, "{sql}: {error:?}");
+    let ((code, text), gid) = refused_commit(c, meanwhile).await;
+    // Recovery may have begun the undo, and take longer than COMMIT waits for it.
+    assert!(
+        code == 1213 || text.contains("not undone yet"),
+        "{sql}: {text}"
+    );
+    let waiting = format!("SELECT COUNT(*) FROM shardwright_sys.provisional WHERE gid = X'{gid}'");
+    crate::atomic::comes_to(&mut shards[1], &waiting, 0).await;
     assert!(provisional != before[1], "{sql}: there was nothing to undo");
     for (shard, before) in shards.iter_mut().zip(&before) {
         assert!(contents(shard).await == *before, "{sql}: something is left");

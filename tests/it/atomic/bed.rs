@@ -280,6 +280,16 @@ impl Bed {
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             };
+            let data: Option<String> = self.behind[n]
+                .query_first("SELECT @@datadir")
+                .await
+                .unwrap();
+            let is_ours = std::path::Path::new(data.as_ref().unwrap())
+                .starts_with(self.cluster.dir.join("shards"));
+            assert!(
+                is_ours,
+                "another process has taken the port of the killed server: {data:?}"
+            );
             self.servers[n] = Victim::of(&self.cluster, &format!("s{}", n + 1));
         }
     }

@@ -196,7 +196,9 @@ async fn three_shards_agree_whatever_is_lost_without_xa() {
 /// With two branches beside home, one can be a step ahead of the other.
 async fn lose_one_of_three(mut bed: Bed) {
     let (recovers, mut proxy) = (bed.proxy(), bed.proxy());
-    for round in 0..rounds() {
+    // An ordinary run has one round, and the modes share the faults between them.
+    let first = u32::from(bed.mode == "xa");
+    for round in first..first + rounds().div_ceil(2) {
         for (step, text) in (0..).zip(bed.steps()) {
             // Two rounds have each fault at each step.
             for which in (0..6).filter(|which| (which + step + round) % 2 == 0) {
