@@ -9,12 +9,14 @@ use catalog::ShardId;
 use errors::TransactionError;
 use shard::{CallStep, ServerConn, ShardError};
 use std::time::{Duration, Instant};
-use txn::Gid;
 use txn::commit::{BranchAnswer, Commit, CommitStep, CommitVerdict};
 use txn::recovery::Decision;
+use txn::{Gid, Xid};
 
 /// Between two attempts to reach a home shard that was lost.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Between two attempts to commit a branch whose server has not noticed yet that its connection is lost.
+const COMMIT_AGAIN: Duration = Duration::from_millis(10);
 
 /// What a round sends to each of its branches.
 #[derive(Clone, Copy)]
@@ -55,6 +57,7 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
     let mut passing = None;
     // Branches that have committed before home, and are undone if it does not follow.
     let (mut provisional, mut undone) = (Vec::new(), Ok(()));
+    let began = Instant::now();
     let verdict = loop {
         let (mut list, request) = match step {
             CommitStep::Done(verdict) => break verdict,
@@ -78,11 +81,7 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
                     // Recovery locks their rows for as long as home is away.
                     s.worker.shared.recovery.hurry(gid);
                 }
-                let answer = match &ended {
-                    None => ask_home(s, gid).await,
-                    Some(_) => BranchAnswer::Lost(ENDED.to_string()),
-                };
-                step = commit.next(&[(home, answer)]);
+                step = ask(s, gid, &mut commit, began, ended.is_some()).await;
                 continue;
             }
         };
@@ -100,12 +99,74 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
         }
         step = commit.next(&answers);
     };
+    commit_late(s, gid, &verdict, branches).await;
     drop(passing);
     s.branches.calls.begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         provisional::forget(s, gid, branches);
     }
     conclude(s, gid, verdict, (ended, undone))
+}
+
+/// What follows when the answer of home to a COMMIT that `began` then was lost.
+async fn ask(
+    s: &mut Session,
+    gid: Gid,
+    commit: &mut Commit,
+    began: Instant,
+    is_ended: bool,
+) -> CommitStep {
+    let answer = match is_ended {
+        false => ask_home(s, gid).await,
+        true => BranchAnswer::Lost(ENDED.to_string()),
+    };
+    // While this proxy was held up, others may have completed the transaction and forgotten its decision:
+    // then home says "aborted" too. Branches that still wait are left to recovery, as theirs is kept.
+    let may_be_forgotten = began.elapsed() > s.worker.shared.transactions.decisions_relied_on();
+    if answer == BranchAnswer::Aborted && may_be_forgotten {
+        let why = "its answer was lost, and the decision may be forgotten by now \
+                   (transactions.decisions_kept_s); the other shards end as it did";
+        let (shard, why) = (gid.home(), why.to_string());
+        return CommitStep::Done(CommitVerdict::Unknown { shard, why });
+    }
+    commit.next(&[(gid.home(), answer)])
+}
+
+/// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads
+/// what it wrote. A shard that is down or cannot be reached is left to recovery.
+async fn commit_late(s: &Session, gid: Gid, verdict: &CommitVerdict, branches: &[Branch]) {
+    let late = match verdict {
+        CommitVerdict::Committed { late } if !late.is_empty() => late,
+        _ => return,
+    };
+    let prepared = branches
+        .iter()
+        .filter(|b| b.wrote && late.contains(&b.shard));
+    let worker = &s.worker;
+    let commit = async |shard| -> Result<(), ShardError> {
+        let (catalog, known) = (worker.catalog(), worker.shared.shards());
+        if known
+            .get(catalog.shard_name(shard))
+            .is_some_and(|h| h.health.is_down())
+        {
+            return Ok(());
+        }
+        let mut conn = worker.own_conn(&catalog, shard).await?;
+        while !txn::driver::commit_prepared(&mut conn, Xid { gid, shard }).await? {
+            tokio::time::sleep(COMMIT_AGAIN).await;
+        }
+        Ok(())
+    };
+    let all = async {
+        for branch in prepared {
+            if let Err(error) = commit(branch.shard).await {
+                tracing::debug!(%gid, %error, "a branch was not committed over another connection");
+            }
+        }
+    };
+    let bounded = tokio::time::timeout(worker.shared.transactions.decision_wait(), all);
+    // Whatever ends the wait, the transaction is committed and recovery does the rest.
+    let _ = unless_gone(worker, &s.io, &s.client.info, bounded).await;
 }
 
 const ENDED: &str = "the session was ended before it answered";
