@@ -169,7 +169,7 @@ impl MetaNode {
     }
 
     /// True if this node belongs to a service.
-    pub async fn is_member(&self) -> Result<bool, NodeStartError> {
+    pub(crate) async fn is_member(&self) -> Result<bool, NodeStartError> {
         let known = self.0.raft.is_initialized().await.map_err(raft_error)?;
         Ok(known)
     }
@@ -463,7 +463,7 @@ impl MetaNode {
     }
 
     /// The registered proxies, as the leader knows them.
-    pub async fn proxy_list(&self, forward: bool) -> Result<Vec<ProxyView>, MetaError> {
+    pub(crate) async fn proxy_list(&self, forward: bool) -> Result<Vec<ProxyView>, MetaError> {
         match self.leader().await? {
             None => {
                 let leases = self.leases();

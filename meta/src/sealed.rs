@@ -39,7 +39,7 @@ pub fn seal<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
 }
 
 /// The value of bytes that [`seal`] made.
-pub fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
+pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
     let damaged = |why: &str| Unreadable::Damaged(why.to_string());
     let (head, body) = bytes
         .split_at_checked(HEADER_LEN)

@@ -116,7 +116,7 @@ impl Registry {
     }
 
     /// Ends all sessions.
-    pub fn kill_all(&self) {
+    pub(crate) fn kill_all(&self) {
         self.closing.store(true, Ordering::Release);
         for s in self.sessions().by_id.values() {
             s.kill(Kill::Connection);
@@ -148,7 +148,7 @@ impl Registry {
     }
 
     /// Ends the sessions of a worker that sent nothing for `limit_ms`, or their own wait_timeout.
-    pub fn end_idle(&self, worker: usize, limit_ms: u64) {
+    pub(crate) fn end_idle(&self, worker: usize, limit_ms: u64) {
         let now = self.now_ms();
         let sessions = self.sessions();
         let own = sessions.by_id.values().filter(|s| s.worker == worker);

@@ -109,13 +109,13 @@ impl Shared {
     }
 
     /// The version in the greeting, which drivers decide by.
-    pub fn greeting_version(&self) -> String {
+    pub(crate) fn greeting_version(&self) -> String {
         let oldest = self.directory.oldest();
         oldest.map_or_else(|| self.version(), |d| d.greeting)
     }
 
     /// The authentication plugin of the greeting: what a server like the shards would name.
-    pub fn default_plugin(&self) -> &'static str {
+    pub(crate) fn default_plugin(&self) -> &'static str {
         let flavor = self.flavor();
         if !flavor.mariadb && flavor.version >= 80_004 {
             CACHING_SHA2
@@ -141,13 +141,13 @@ impl Shared {
     }
 
     /// The sql_mode of new sessions.
-    pub fn default_sql_mode(&self) -> String {
+    pub(crate) fn default_sql_mode(&self) -> String {
         let oldest = self.directory.oldest();
         oldest.map(|d| d.sql_mode).unwrap_or_default()
     }
 
     /// Notes that a worker plans against this epoch.
-    pub fn worker_reached(&self, worker: usize, epoch: u64) {
+    pub(crate) fn worker_reached(&self, worker: usize, epoch: u64) {
         if let Some(e) = self.epochs.get(worker) {
             e.store(epoch, Ordering::Release);
         }
@@ -160,7 +160,7 @@ impl Shared {
     }
 
     /// The key pair for passwords without TLS, made at the first use.
-    pub async fn rsa_key(&self) -> Option<Arc<RsaKey>> {
+    pub(crate) async fn rsa_key(&self) -> Option<Arc<RsaKey>> {
         if let Some(key) = self.rsa.get() {
             return Some(key.clone());
         }

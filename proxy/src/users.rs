@@ -55,7 +55,7 @@ impl LoginUser {
 
     /// True if its rights are in the catalog; false if the configuration names it and it may do
     /// everything.
-    pub fn is_of_cluster(&self) -> bool {
+    pub(crate) fn is_of_cluster(&self) -> bool {
         self.of_cluster.is_some()
     }
 
@@ -94,7 +94,7 @@ impl LoginUser {
     }
 
     /// True if the user logs in without a password.
-    pub fn without_password(&self) -> bool {
+    pub(crate) fn without_password(&self) -> bool {
         self.no_password
     }
 
@@ -125,7 +125,7 @@ impl LoginUser {
     }
 
     /// Checks the password itself; takes milliseconds of CPU, so it runs on a blocking thread.
-    pub fn check_password(&self, password: &[u8]) -> bool {
+    pub(crate) fn check_password(&self, password: &[u8]) -> bool {
         let Some(crypt) = &self.crypt else {
             return false;
         };
@@ -161,12 +161,12 @@ impl Users {
     }
 
     /// True if the configuration names the user.
-    pub fn is_of_file(&self, name: &str) -> bool {
+    pub(crate) fn is_of_file(&self, name: &str) -> bool {
         self.of_file.contains_key(name)
     }
 
     /// Names of the configuration's users, in order.
-    pub fn names_of_file(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn names_of_file(&self) -> impl Iterator<Item = &str> {
         let mut names: Vec<_> = self.of_file.keys().map(String::as_str).collect();
         names.sort_unstable();
         names.into_iter()
@@ -197,7 +197,7 @@ impl Users {
     }
 
     /// True if somebody may log in without a password.
-    pub fn any_without_password(&self) -> bool {
+    pub(crate) fn any_without_password(&self) -> bool {
         self.of_file.values().any(|u| u.no_password)
     }
 }

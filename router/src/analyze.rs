@@ -126,13 +126,13 @@ impl<'a> Analysis<'a> {
     }
 
     /// True if all of it has a meaning here, and none of it depends on how many rows a server has looked at.
-    pub fn is_read_exactly(&self) -> bool {
+    pub(crate) fn is_read_exactly(&self) -> bool {
         let counts = |c: &Call| c.function.is_some_and(|f| f.effects.counter);
         self.is_understood && self.doubt.is_none() && !self.calls.iter().any(counts)
     }
 
     /// The block of a query that is one SELECT.
-    pub fn block_of(&self, query: QueryId) -> Option<&Block<'a>> {
+    pub(crate) fn block_of(&self, query: QueryId) -> Option<&Block<'a>> {
         match self.queries.get(query)?.body {
             Body::Block(b) => self.blocks.get(b),
             _ => None,
@@ -140,14 +140,14 @@ impl<'a> Analysis<'a> {
     }
 
     /// Notes why several shards cannot answer; the first reason stays.
-    pub fn note_obstacle(&mut self, obstacle: Obstacle) {
+    pub(crate) fn note_obstacle(&mut self, obstacle: Obstacle) {
         self.needs_rows_together |=
             !matches!(obstacle, Obstacle::Clause { .. } | Obstacle::Aggregate);
         self.obstacle.get_or_insert(obstacle);
     }
 
     /// Number of columns of the sharding key of an instance's table; 0 if it is not sharded.
-    pub fn key_width(&self, i: TableInstanceId) -> usize {
+    pub(crate) fn key_width(&self, i: TableInstanceId) -> usize {
         let sharding = self.instances.get(i).and_then(TableInstance::sharding);
         sharding.map_or(0, |s| s.key.len())
     }
@@ -160,7 +160,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// True if placement `wanted` occurs among the tables.
-    pub fn any_placement(&self, wanted: impl Fn(&Placement) -> bool) -> bool {
+    pub(crate) fn any_placement(&self, wanted: impl Fn(&Placement) -> bool) -> bool {
         self.instances
             .iter()
             .filter_map(TableInstance::placement)
@@ -168,7 +168,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// Notes what would keep the answers of several shards from simply following each other.
-    pub fn check_shape(&mut self) {
+    pub(crate) fn check_shape(&mut self) {
         let clause = self.queries.first().and_then(|q| merging_clause(q.ast));
         if let Some(clause) = clause {
             self.note_obstacle(Obstacle::Clause { clause });
@@ -177,7 +177,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// Notes calls that several shards cannot make each for itself.
-    pub fn check_calls(&mut self) {
+    pub(crate) fn check_calls(&mut self) {
         if let Some(obstacle) = calls::obstacle(&self.calls) {
             self.note_obstacle(obstacle);
         }

@@ -86,7 +86,7 @@ fn is_in_database(catalog: &Catalog, text: &[u8], tokens: &[Token], at: usize) -
 
 /// True if the name at an index stands where only a table can: its first part is a database then.
 /// Behind a comma it is if the list is one of tables.
-pub fn stands_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
+pub(crate) fn stands_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = at.checked_sub(1).and_then(|b| tokens.get(b));
     match before.map(|t| t.kind) {
         Some(TokenKind::Op(Op::Comma)) => is_list_of_tables(text, tokens, at - 1),

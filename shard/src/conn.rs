@@ -368,7 +368,7 @@ impl ServerConn {
     }
 
     /// True if it is as the session wants it.
-    pub fn is_ready_for(&self, settings: &Rc<Settings>, database: Option<&Rc<str>>) -> bool {
+    pub(crate) fn is_ready_for(&self, settings: &Rc<Settings>, database: Option<&Rc<str>>) -> bool {
         self.database.as_ref() == database
             && Rc::ptr_eq(&self.settings, settings)
             && !self.clock_is_set

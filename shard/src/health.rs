@@ -105,7 +105,7 @@ impl InstanceHealth {
 
     /// Microseconds that a trivial statement has taken of late; a slow one is remembered for some time, since
     /// a machine that was busy may be so again. 0 before the first check.
-    pub fn check_us(&self) -> f64 {
+    pub(crate) fn check_us(&self) -> f64 {
         self.check_us.load(Ordering::Relaxed) as f64
     }
 

@@ -58,7 +58,7 @@ impl PreparedStatements {
     }
 
     /// Takes all ids out, to be closed.
-    pub fn take_all(&mut self) -> Vec<u32> {
+    pub(crate) fn take_all(&mut self) -> Vec<u32> {
         self.uses.clear();
         self.ids.drain().map(|(_, (id, _))| id).collect()
     }

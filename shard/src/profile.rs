@@ -23,7 +23,7 @@ impl Profile {
     }
 
     /// True if they differ in the database at most.
-    pub fn has_settings_of(&self, other: &Profile) -> bool {
+    pub(crate) fn has_settings_of(&self, other: &Profile) -> bool {
         self.class == other.class && Rc::ptr_eq(&self.settings, &other.settings)
     }
 

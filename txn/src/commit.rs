@@ -144,11 +144,6 @@ impl Commit {
         }
     }
 
-    /// True while home may or may not have committed, and nobody else knows.
-    pub fn is_decided_by_home(&self) -> bool {
-        matches!(self.state, State::Deciding | State::Asking(_))
-    }
-
     fn commit(&mut self) -> CommitStep {
         self.state = State::Committing;
         match self.others.is_empty() {
@@ -220,7 +215,7 @@ mod tests {
         let (mut commit, _) = begin();
         let all = vec![READ, WROTE, HOME];
         assert_eq!(commit.next(&[(WROTE, lost())]), CommitStep::RollBack(all));
-        assert!(!commit.is_decided_by_home());
+        assert!(!matches!(commit.state, State::Deciding | State::Asking(_)));
         let done = commit.next(&[(READ, Done), (WROTE, lost()), (HOME, Done)]);
         assert_eq!(
             done,

@@ -21,7 +21,7 @@ impl Gid {
     }
 
     /// The smallest of those made later than `since_epoch` after 1970.
-    pub fn first_after(since_epoch: Duration) -> Self {
+    pub(crate) fn first_after(since_epoch: Duration) -> Self {
         Self::new(since_epoch, ShardId(0), [0; 6])
     }
 
@@ -37,7 +37,7 @@ impl Gid {
     }
 
     /// How long after 1970 it was made, by the clock of its proxy.
-    pub fn since_epoch(&self) -> Duration {
+    pub(crate) fn since_epoch(&self) -> Duration {
         let [a, b, c, d, e, f, ..] = self.0;
         Duration::from_millis(u64::from_be_bytes([0, 0, a, b, c, d, e, f]))
     }

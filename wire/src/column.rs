@@ -162,7 +162,7 @@ fn has_extended(rest: &[u8]) -> bool {
 }
 
 /// Appends a text row; `None` is NULL.
-pub fn put_text_row(out: &mut Vec<u8>, values: &[Option<&[u8]>]) {
+pub(crate) fn put_text_row(out: &mut Vec<u8>, values: &[Option<&[u8]>]) {
     for v in values {
         match v {
             None => out.push(0xfb),

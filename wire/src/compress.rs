@@ -8,7 +8,7 @@ use flate2::write::{ZlibDecoder, ZlibEncoder};
 use std::io::Write;
 
 /// Bytes of a frame header.
-pub const FRAME_HEADER_LEN: usize = 7;
+pub(crate) const FRAME_HEADER_LEN: usize = 7;
 /// Below this a payload is sent plain, as the server does.
 const MIN_COMPRESS_LENGTH: usize = 50;
 

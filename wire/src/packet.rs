@@ -52,7 +52,7 @@ pub fn put_packet(out: &mut Vec<u8>, seq: &mut u8, payload: &[u8]) {
 
 /// Appends the parts, one behind the other, as one payload: one or more packets starting at `*seq`, which
 /// moves on.
-pub fn put_packet_parts(out: &mut Vec<u8>, seq: &mut u8, head: &[&[u8]], parts: &[&[u8]]) {
+pub(crate) fn put_packet_parts(out: &mut Vec<u8>, seq: &mut u8, head: &[&[u8]], parts: &[&[u8]]) {
     let all = || head.iter().chain(parts);
     let len: usize = all().map(|p| p.len()).sum();
     if len < MAX_PAYLOAD {

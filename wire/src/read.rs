@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Three bytes, little endian.
-    pub fn u24(&mut self, what: &'static str) -> Result<u32, Malformed> {
+    pub(crate) fn u24(&mut self, what: &'static str) -> Result<u32, Malformed> {
         let b = self.bytes(3, what)?;
         Ok(u32::from_le_bytes([b[0], b[1], b[2], 0]))
     }
@@ -96,7 +96,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A string ended by a zero byte, which is consumed.
-    pub fn null_bytes(&mut self, what: &'static str) -> Result<&'a [u8], Malformed> {
+    pub(crate) fn null_bytes(&mut self, what: &'static str) -> Result<&'a [u8], Malformed> {
         let n = self
             .rest
             .iter()
@@ -109,7 +109,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Appends a length-encoded integer.
-pub fn put_lenenc(out: &mut Vec<u8>, n: u64) {
+pub(crate) fn put_lenenc(out: &mut Vec<u8>, n: u64) {
     match n {
         0..=0xfa => out.push(n as u8),
         0xfb..=0xffff => {

@@ -192,7 +192,7 @@ pub enum Rejected {
 
 impl Command {
     /// The change for the audit; `None` for steps of a job.
-    pub fn audit_text(&self) -> Option<String> {
+    pub(crate) fn audit_text(&self) -> Option<String> {
         Some(match self {
             Command::PutShard { name, host, port } => format!("shard {name} is {host}:{port}"),
             Command::DisableShard {

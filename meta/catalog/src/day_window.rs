@@ -17,7 +17,7 @@ pub struct DayWindow {
 
 impl DayWindow {
     /// True if it never ends.
-    pub fn is_always(&self) -> bool {
+    pub(crate) fn is_always(&self) -> bool {
         self.from_min == self.to_min
     }
 

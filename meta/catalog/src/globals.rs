@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Settings at most.
-pub const GLOBALS_MAX: usize = 200;
+pub(crate) const GLOBALS_MAX: usize = 200;
 /// Longest value, in bytes.
 pub const VALUE_BYTES_MAX: usize = 1024;
 

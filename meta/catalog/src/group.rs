@@ -124,7 +124,7 @@ impl TableGroup {
     }
 
     /// The group that a rule's function makes for a key.
-    pub fn of_function(
+    pub(crate) fn of_function(
         id: GroupId,
         function: &Function,
         key: &[KeyColumn],

@@ -152,7 +152,7 @@ fn import_text(objects: &[TableName], clause: &str) -> String {
 
 impl Job {
     /// True if nothing is left to do but to end it.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         match &self.kind {
             JobKind::Ddl(d) => d.shards.iter().all(|(_, p)| *p == ShardProgress::Done),
             JobKind::Import(i) => i.shards.iter().all(|(_, c)| *c == Checked::Rows),

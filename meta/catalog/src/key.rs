@@ -286,7 +286,7 @@ impl KeyType {
     }
 
     /// The canonical text that is hashed; a server computes the same from its column.
-    pub fn hash_text(&self, value: &KeyValue, out: &mut HashText) {
+    pub(crate) fn hash_text(&self, value: &KeyValue, out: &mut HashText) {
         match (self, value) {
             (_, KeyValue::Null) => {}
             (KeyType::Decimal { scale, .. }, KeyValue::Number(n)) => {
@@ -327,7 +327,7 @@ impl KeyType {
 
     /// The widest type whose values hash and compare as those of this one: columns with one widest type
     /// have equal values in one place.
-    pub fn widest(&self) -> KeyType {
+    pub(crate) fn widest(&self) -> KeyType {
         match self {
             KeyType::Integer { .. } => KeyType::Integer {
                 min: i64::MIN.into(),

@@ -263,7 +263,7 @@ impl Catalog {
     }
 
     /// The users, to change them.
-    pub fn users_mut(&mut self) -> &mut BTreeMap<String, User> {
+    pub(crate) fn users_mut(&mut self) -> &mut BTreeMap<String, User> {
         Arc::make_mut(&mut self.users)
     }
 

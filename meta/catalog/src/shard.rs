@@ -77,7 +77,7 @@ impl Shard {
     }
 
     /// The primary is at another address from now on.
-    pub fn move_primary(&mut self, host: &str, port: u16) {
+    pub(crate) fn move_primary(&mut self, host: &str, port: u16) {
         let primary = &mut self.instances[0];
         (primary.host, primary.port) = (host.to_string(), port);
     }

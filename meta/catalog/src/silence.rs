@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Silences at once.
-pub const SILENCES_MAX: usize = 100;
+pub(crate) const SILENCES_MAX: usize = 100;
 /// Longest name or reason, in bytes.
 const TEXT_BYTES_MAX: usize = 400;
 

@@ -7,12 +7,12 @@
 pub const SLOTS: u16 = 16_384;
 
 /// The slot of a canonical text.
-pub fn slot_of(canonical: &[u8]) -> u16 {
+pub(crate) fn slot_of(canonical: &[u8]) -> u16 {
     (crc32fast::hash(canonical) % u32::from(SLOTS)) as u16
 }
 
 /// Splits the slots evenly: the exclusive upper slot of each of `n` partitions.
-pub fn even_uppers(n: usize) -> Vec<u16> {
+pub(crate) fn even_uppers(n: usize) -> Vec<u16> {
     (1..=n)
         .map(|i| (usize::from(SLOTS) * i / n) as u16)
         .collect()

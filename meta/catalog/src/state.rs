@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 /// Audit records that are kept; older ones go.
-pub const AUDIT_MAX: usize = 10_000;
+pub(crate) const AUDIT_MAX: usize = 10_000;
 /// Answers that are kept for requests that come again.
-pub const REQUESTS_MAX: usize = 4_096;
+pub(crate) const REQUESTS_MAX: usize = 4_096;
 /// Longest statement or value in an audit record, in characters.
 const AUDIT_CHARS_MAX: usize = 400;
 

@@ -63,7 +63,7 @@ impl DateTime {
     }
 
     /// The date alone, as text.
-    pub fn date_text(self) -> String {
+    pub(crate) fn date_text(self) -> String {
         let (y, m, d) = self.date;
         format!("{y:04}-{m:02}-{d:02}")
     }

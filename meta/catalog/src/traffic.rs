@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Rules at once: each statement is compared with all of them.
-pub const TRAFFIC_RULES_MAX: usize = 100;
+pub(crate) const TRAFFIC_RULES_MAX: usize = 100;
 /// Longest name or reason in a rule, in bytes.
 const TEXT_BYTES_MAX: usize = 400;
 

@@ -29,7 +29,7 @@ pub fn proposal(
 }
 
 /// Random bytes as hexadecimal digits.
-pub fn random_hex(bytes: usize) -> Result<String, MetaError> {
+pub(crate) fn random_hex(bytes: usize) -> Result<String, MetaError> {
     let mut buf = vec![0; bytes];
     let failed = |_| MetaError::Unavailable("no random numbers".to_string());
     aws_lc_rs::rand::fill(&mut buf).map_err(failed)?;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 impl MetaNode {
     /// The nodes as the leader sees them, or this one if the leader does not answer.
-    pub async fn cluster_view(&self, forward: bool) -> ClusterView {
+    pub(crate) async fn cluster_view(&self, forward: bool) -> ClusterView {
         let own = self.view();
         let leader = own.leader.filter(|l| *l != self.0.id && forward);
         let at = leader.and_then(|l| own.members.iter().find(|m| m.id == l));

@@ -66,7 +66,7 @@ impl LogStore {
     /// A node that led when it ended stands for election again. Raft would let it go on leading in the
     /// same term, and it would answer reads by what it knows to be committed from its disk, which may be
     /// less than what it acknowledged: a new leader commits an entry of its own first.
-    pub async fn lead_no_more(&self, id: u64) -> DiskResult<()> {
+    pub(crate) async fn lead_no_more(&self, id: u64) -> DiskResult<()> {
         let vote: Option<Vote> = self.get(VOTE).await?;
         match vote {
             Some(mut v) if v.committed && v.leader_id().voted_for() == Some(id) => {

@@ -109,7 +109,7 @@ impl Machine {
     }
 
     /// What somebody lacks who has the catalog of `epoch`; `None` if nothing.
-    pub fn news_since(&self, epoch: u64) -> Option<News> {
+    pub(crate) fn news_since(&self, epoch: u64) -> Option<News> {
         let now = self.inner.catalog.borrow().clone();
         if now.epoch == epoch {
             return None;

@@ -21,7 +21,7 @@ use std::time::Duration;
 /// Paths of the messages.
 pub const APPEND: &str = "/raft/append";
 /// See [`APPEND`].
-pub const VOTE: &str = "/raft/vote";
+pub(crate) const VOTE: &str = "/raft/vote";
 /// See [`APPEND`].
 pub const SNAPSHOT: &str = "/raft/snapshot";
 

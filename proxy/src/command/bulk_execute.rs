@@ -5,7 +5,7 @@ use super::malformed::malformed_execute;
 use crate::exec::bound::{Bound, statement_key};
 use crate::exec::request::{Bulk, Request};
 use crate::exec::write::add_info;
-use crate::exec::{self, Run, one, transaction};
+use crate::exec::{self, Run, leased, transaction};
 use crate::plans::CachedPlan;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
@@ -92,7 +92,7 @@ async fn on_one_shard(
         rows: rows.to_vec(),
     }));
     s.branches.may_change = plan.changes.clone();
-    let done = one::exchange(s, shard, &request, plan.traits, Default::default()).await;
+    let done = leased::exchange(s, shard, &request, plan.traits, Default::default()).await;
     s.branches.may_change = Default::default();
     let outcome = done?.0;
     if let (Some(moving), None) = (&plan.moving, &outcome.error) {
@@ -133,7 +133,7 @@ async fn row_by_row(
     }
     let own = !s.branches.in_transaction() && s.client.settings.autocommit;
     match own {
-        true => s.branches.transaction.open_in_words(),
+        true => s.branches.transaction.open_explicitly(),
         false => transaction::savepoint(s, SAVEPOINT).await?,
     }
     let done = executions(s, statement, types, rows).await;

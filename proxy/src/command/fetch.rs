@@ -2,7 +2,7 @@
 
 use super::malformed::malformed_execute;
 use crate::exec::cursor::close_cursor;
-use crate::exec::one;
+use crate::exec::leased;
 use crate::exec::relay::RelayOptions;
 use crate::session::{Done, Outcome, Session};
 use errors::PrepareError;
@@ -31,7 +31,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
         expect: Expect::Rows,
         ..Default::default()
     };
-    let end = one::relay_on(s, shard, options).await?;
+    let end = leased::relay_on(s, shard, options).await?;
     if end.err.is_some() || end.status & SERVER_STATUS_LAST_ROW_SENT != 0 {
         close_cursor(s, &statement);
     }

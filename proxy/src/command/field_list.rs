@@ -1,7 +1,7 @@
 //! COM_FIELD_LIST: columns of a table, as old clients ask for them.
 
 use super::malformed::malformed;
-use crate::exec::one;
+use crate::exec::leased;
 use crate::exec::relay::RelayOptions;
 use crate::session::{Done, Outcome, Session};
 use errors::ClientError;
@@ -29,8 +29,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
         expect: Expect::Columns,
         ..Default::default()
     };
-    let end = one::relay_on(s, shard, options).await?;
-    let outcome = one::learn(s, shard, end, router::Traits::default()).await?;
+    let end = leased::relay_on(s, shard, options).await?;
+    let outcome = leased::learn(s, shard, end, router::Traits::default()).await?;
     Ok(Outcome {
         row_count: Some(-1),
         ..outcome

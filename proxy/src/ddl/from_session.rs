@@ -5,7 +5,7 @@
 use super::from_query::{create, drop_unfilled, is_of_one_shard, parts_of};
 use super::{Change, answer};
 use crate::exec::temporary::quoted;
-use crate::exec::{Run, one, transaction, user_variables};
+use crate::exec::{Run, leased, transaction, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::ShardId;
@@ -83,7 +83,7 @@ async fn run_query(
     let branch = s.branches.acquire(&s.worker, &s.client, home, true).await?;
     branch.pins.temporary_tables = true;
     branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
-    let ok = one::ask(s, home, text)
+    let ok = leased::ask(s, home, text)
         .await
         .map(|a| a.ok.unwrap_or_default());
     let warnings = diagnostics::fetch(s.branches.held(home)?.clean()?).await?;
@@ -121,7 +121,7 @@ async fn copy(
         .collect::<Vec<_>>()
         .join(", ");
     let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {interim}");
-    if let Err(e) = one::ask(s, home, &insert).await {
+    if let Err(e) = leased::ask(s, home, &insert).await {
         s.check_after_error(&[home]).await;
         drop_unfilled(s, t).await;
         return Err(e.into());

@@ -1,7 +1,7 @@
 //! ANALYZE, OPTIMIZE, CHECK, REPAIR and CHECKSUM TABLE.
 
 use super::Change;
-use crate::exec::{Run, default_shard, one, transaction};
+use crate::exec::{Run, default_shard, leased, transaction};
 use crate::session::{Done, Session};
 use crate::show;
 use catalog::ShardId;
@@ -27,7 +27,7 @@ pub(super) async fn run(s: &mut Session, tables: &[ObjectName], run: Run<'_>) ->
     let first = run.lexed.tokens.first();
     let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
     if let [shard] = shards[..] {
-        return one::run(s, shard, None, run).await;
+        return leased::run(s, shard, None, run).await;
     }
     let change = Change::of(s);
     let is_sharded = |t| change.table(t).is_ok_and(|(_, t)| t.sharding().is_some());
@@ -35,7 +35,7 @@ pub(super) async fn run(s: &mut Session, tables: &[ObjectName], run: Run<'_>) ->
     let mut all = ResultSet::default();
     for shard in shards {
         // On the session's connection, which may have locked the tables.
-        let part = one::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+        let part = leased::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
         match checksum {
             _ if all.columns.is_empty() => all = part,
             true => add_checksums(&mut all.rows, &part.rows, &sharded),

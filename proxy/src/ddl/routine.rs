@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
 use super::{Change, answer, triggers};
-use crate::exec::{Run, one, transaction};
+use crate::exec::{Run, leased, transaction};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
 use crate::session::{Done, Session};
@@ -51,7 +51,7 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
     }
     let uses_tables = common != Common::Nothing;
     let Some(manager) = change.manager_of(home) else {
-        let done = one::run(s, home, None, run).await?;
+        let done = leased::run(s, home, None, run).await?;
         let mut change = Change::of(s);
         let was_there = matches!(&done.conditions, Conditions::Known(said) if existed(said));
         if done.error.is_none() && !was_there {

@@ -3,7 +3,7 @@
 use super::{
     Change, answer, from_query, from_session, maintain, routine, temporary, turn, under_locks,
 };
-use crate::exec::{self, Run, default_shard, one, transaction};
+use crate::exec::{self, Run, default_shard, leased, transaction};
 use crate::session::turns::Turns;
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table};
@@ -128,7 +128,7 @@ async fn on_one_shard(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done> 
 
 async fn on_database_shard(s: &mut Session, run: Run<'_>) -> Done {
     let shard = default_shard(s, run.catalog)?;
-    one::run(s, shard, None, run).await
+    leased::run(s, shard, None, run).await
 }
 
 /// A temporary table lives on one connection, which stays with the session.
@@ -148,7 +148,7 @@ async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Done
         }
     }
     temporary::check_name(s, t, home)?;
-    one::run(s, home, Some(Pin::TemporaryTables), run).await
+    leased::run(s, home, Some(Pin::TemporaryTables), run).await
 }
 
 fn is_on(table: &Table, shard: ShardId) -> bool {

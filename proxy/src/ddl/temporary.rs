@@ -4,7 +4,7 @@
 use super::{Change, from_query, from_session};
 use crate::exec::request::Request;
 use crate::exec::temporary::{definition, homes, named, quoted};
-use crate::exec::{Run, one, transaction};
+use crate::exec::{Run, leased, transaction};
 use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
@@ -37,7 +37,7 @@ pub(super) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Done
     let done = match ddl {
         Ddl::DropTable {
             temporary: true, ..
-        } => return Some(one::run(s, shard, None, run).await),
+        } => return Some(leased::run(s, shard, None, run).await),
         Ddl::DropTable { tables, .. } => about(s, shard, tables.iter(), ddl, run).await,
         // MySQL renames permanent tables alone.
         Ddl::RenameTable { pairs, .. } if s.worker.flavor.get().mariadb => {
@@ -85,10 +85,12 @@ async fn about<'t>(
         // For ALTER a server asks for the right to drop tables, even of a temporary one.
         let text = format!("RENAME TABLE {} TO {}", quoted(table), quoted(to));
         let request = Request::Query(text.as_bytes().into());
-        return Ok(Some(one::run_request(s, shard, (request, None), run).await));
+        return Ok(Some(
+            leased::run_request(s, shard, (request, None), run).await,
+        ));
     }
     if permanent.is_empty() {
-        return Ok(Some(one::run(s, shard, None, run).await));
+        return Ok(Some(leased::run(s, shard, None, run).await));
     }
     let Ddl::DropTable { if_exists, .. } = ddl else {
         return Err(DdlError::TemporaryApart.into());

@@ -14,7 +14,7 @@ pub(crate) async fn all_or_nothing<T>(
     s.branches.check_aborted().await?;
     let own = !s.branches.in_transaction() && s.client.settings.autocommit;
     match own {
-        true => s.branches.transaction.open_in_words(),
+        true => s.branches.transaction.open_explicitly(),
         false => transaction::savepoint(s, savepoint).await?,
     }
     let done = writes(s).await;

@@ -4,7 +4,7 @@
 use super::admission::CarryOut;
 use super::gather::on_session;
 use super::planned_text::PlannedText;
-use super::{Run, one};
+use super::{Run, leased};
 use crate::session::branch::Branch;
 use crate::session::{Done, Session, Stop};
 use catalog::{ShardId, TableName};
@@ -93,7 +93,7 @@ async fn asked(s: &mut Session, home: ShardId, sql: &str) -> Result<Option<Serve
     s.branches
         .acquire_to_read(worker, client, home, true)
         .await?;
-    match one::ask(s, home, sql).await {
+    match leased::ask(s, home, sql).await {
         Ok(answer) => Ok(Some(answer)),
         Err(ShardError::Server { err, .. }) if NOT_THERE.contains(&err.code) => Ok(None),
         Err(ShardError::Server { err, .. }) => Err(Stop::Server(err)),

@@ -1,7 +1,9 @@
 //! A statement that goes to shards as it is: its values give the operator that runs.
 
 use super::cursor::close_cursor;
-use super::{Run, any_shard, call, home_of_own_tables, one, pipelined, sizes, text_keys, together};
+use super::{
+    Run, any_shard, call, home_of_own_tables, leased, pipelined, sizes, text_keys, together,
+};
 use crate::session::{Done, Session};
 use errors::{Cause, ReadError};
 use router::{Forward, Operator};
@@ -61,5 +63,5 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
     {
         return Ok(outcome);
     }
-    Box::pin(one::run(s, shard, f.pin, run)).await
+    Box::pin(leased::run(s, shard, f.pin, run)).await
 }

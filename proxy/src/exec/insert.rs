@@ -1,7 +1,7 @@
 //! INSERT into sharded and reference tables: ids are drawn, rows are split by shard.
 
 use super::bound::statement_key;
-use super::one::{self, Answered};
+use super::leased::{self, Answered};
 use super::relay::RelayOptions;
 use super::request::Request;
 use super::returning::{self, Returning};
@@ -39,7 +39,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 insert_id: route.insert_id,
                 ..Default::default()
             };
-            one::exchange(s, *shard, request, run.plan.traits, options).await?
+            leased::exchange(s, *shard, request, run.plan.traits, options).await?
         }
         _ => {
             let write = Write {

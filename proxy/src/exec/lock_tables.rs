@@ -2,7 +2,7 @@
 //! sessions never wait for each other's locks.
 
 use super::commit::commit_all;
-use super::{Run, default_shard, one};
+use super::{Run, default_shard, leased};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, TableName};
 use router::traits::is_word;
@@ -37,7 +37,7 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
             Ok(branch) => branch.pins.locked_tables = true,
             Err(stop) => return unlock_all(s).await.and(Err(stop)),
         }
-        if let Err(e) = one::ask(s, shard, &sql).await {
+        if let Err(e) = leased::ask(s, shard, &sql).await {
             let stop = s.branches.abort_unless_server(e).await;
             unlock_all(s).await?;
             return Err(stop);

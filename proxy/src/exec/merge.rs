@@ -16,7 +16,7 @@ use self::rows::{End, Merge};
 use super::bound::statement_key;
 use super::request::Request;
 use super::streams::{ServerConns, Streams};
-use super::{Run, one, write};
+use super::{Run, leased, write};
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -60,7 +60,7 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         // What is sorted by a part of it is not merged.
         return Ok(Merged::NotThisTime);
     }
-    one::acquire_all(s, &route.shards, run.plan.traits).await?;
+    leased::acquire_all(s, &route.shards, run.plan.traits).await?;
     let releases = skip_locked::prepare(s, route, run.plan.traits)?;
     let mut streams = send(s, route, run).await?;
     let watch = s.watch_lock_waits();
@@ -136,7 +136,7 @@ async fn send(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<Strea
     let time = write::common_time(s).filter(|_| traits.clock);
     let mut streams = Streams::default();
     for &shard in &route.shards {
-        let queued = one::send(s, shard, &request, (traits, time.as_deref())).await?;
+        let queued = leased::send(s, shard, &request, (traits, time.as_deref())).await?;
         if let Err(err) = queued {
             // Those before it knew the statement, and answer.
             stop::stop(s, &mut streams).await?;

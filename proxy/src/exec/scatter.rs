@@ -1,7 +1,7 @@
 //! A read on several shards: all work at once, and their rows follow each other.
 
 use super::relay::{Part, RelayOptions};
-use super::{Run, one, write};
+use super::{Run, leased, write};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{Done, Outcome, Session, Stop};
@@ -38,7 +38,7 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
             deadlock: deadlock.clone(),
             ..Default::default()
         };
-        let end = one::relay_on(s, shard, options).await?;
+        let end = leased::relay_on(s, shard, options).await?;
         outcome.bytes += end.bytes;
         if let Some(err) = end.err {
             // The other answers are on their way: take them, or their connections were lost.
@@ -74,12 +74,12 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
 /// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
 /// connections.
 async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), Stop> {
-    let request = one::request(s, run);
+    let request = leased::request(s, run);
     let traits = run.plan.traits;
-    one::acquire_all(s, shards, traits).await?;
+    leased::acquire_all(s, shards, traits).await?;
     let time = write::common_time(s).filter(|_| traits.clock);
     for (n, &shard) in shards.iter().enumerate() {
-        let queued = one::send(s, shard, &request, (traits, time.as_deref())).await?;
+        let queued = leased::send(s, shard, &request, (traits, time.as_deref())).await?;
         if let Err(err) = queued {
             // Those before it knew the statement, and answer.
             discard(s, &shards[..n], None).await?;
@@ -105,7 +105,7 @@ async fn discard(
             deadlock: deadlock.clone(),
             ..Default::default()
         };
-        one::relay_on(s, shard, options).await?;
+        leased::relay_on(s, shard, options).await?;
     }
     Ok(())
 }

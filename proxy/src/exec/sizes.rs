@@ -1,7 +1,7 @@
 //! Rows and bytes of sharded tables, added up over their shards. Shards are asked with the session's own
 //! account, which sees the tables that its user may see, on connections that are no part of its transaction.
 
-use super::{Run, one, session_values};
+use super::{Run, leased, session_values};
 use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
 use catalog::{Catalog, ShardId, TableName};
@@ -21,7 +21,7 @@ pub(super) async fn run(
 ) -> Done {
     let totals = totals(s, run.catalog, tables).await?;
     if totals.is_empty() {
-        return one::run(s, shard, None, run).await;
+        return leased::run(s, shard, None, run).await;
     }
     let columns = ask(s, shard, "SHOW COLUMNS FROM information_schema.TABLES").await?;
     let columns: Vec<String> = columns
@@ -33,8 +33,8 @@ pub(super) async fn run(
     let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
     let session = (s.client.database.name(), flavor);
     let text = with_totals(session, (&text, &lexed.tokens), &columns, &totals);
-    let request = one::request_with(s, run, text);
-    one::run_request(s, shard, (request, None), run).await
+    let request = leased::request_with(s, run, text);
+    leased::run_request(s, shard, (request, None), run).await
 }
 
 /// The sums of those among some tables that are sharded. A shard that does not answer is an error.

@@ -117,12 +117,12 @@ async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, St
         Ok(left) => left,
         Err(e) => return Ok(Err(e.to_string())),
     };
-    let torn = || Ok(Err("a transaction is being recovered".to_string()));
+    let in_recovery = || Ok(Err("a transaction is being recovered".to_string()));
     if any_committed(s, run.catalog, &left).await {
-        return torn();
+        return in_recovery();
     }
     if any_provisional(s, run.catalog).await {
-        return torn();
+        return in_recovery();
     }
     branches(s, run).await?;
     // Each proxy has held from after that moment on.
@@ -137,7 +137,7 @@ async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, St
         s.branches.transaction = again.map(Transaction::Open).unwrap_or_default();
         s.branches.next = next;
         return match was_held {
-            true => torn(),
+            true => in_recovery(),
             false => Ok(Err("the shards took long to begin".to_string())),
         };
     }

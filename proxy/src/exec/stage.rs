@@ -20,7 +20,7 @@ use super::gather::request;
 use super::gather::scratch::{Scratch, copying, quoted};
 use super::gather::source::Sources;
 use super::relay::{Part, RelayOptions, relay};
-use super::{Run, one};
+use super::{Run, leased};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
@@ -39,7 +39,7 @@ const SAVEPOINT: &str = "__shardwright_stage";
 
 /// Runs the statement.
 pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
-    one::check_local_file(s, run)?;
+    leased::check_local_file(s, run)?;
     let told = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await?;
     if let Some((mut scratch, request)) = told.scratch {
         let mut outcome = answer_by(s, &mut scratch, (&request, told.ok.warnings), run).await?;
@@ -221,7 +221,7 @@ async fn load(
         ..Default::default()
     };
     let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
-    let end = relayed.map_err(|e| one::relay_failed(e, conn))?;
+    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
     if end.file_bytes > max {
         return Err(WriteError::LoadLimit { max }.into());
     }

@@ -3,7 +3,7 @@
 
 use super::merge::Merged;
 use super::write::Write;
-use super::{Run, any_shard, gather, merge, one, partial, scatter, snapshot, stage, write};
+use super::{Run, any_shard, gather, leased, merge, partial, scatter, snapshot, stage, write};
 use crate::session::{Done, Outcome, Session};
 use errors::AvailabilityError;
 use router::{Forward, Operator};
@@ -62,7 +62,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
             }
         }
         Operator::Write(shards) => {
-            let write = Write::same(&shards, one::request(s, run), false, f.traits);
+            let write = Write::same(&shards, leased::request(s, run), false, f.traits);
             let (outcome, _) = write::run(s, write, run.more).await?;
             Ok(Outcome {
                 // A shard's own id is not the statement's.
@@ -71,13 +71,13 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
             })
         }
         Operator::Replicate(shards) => {
-            let write = Write::same(&shards, one::request(s, run), true, f.traits);
+            let write = Write::same(&shards, leased::request(s, run), true, f.traits);
             Ok(write::run(s, write, run.more).await?.0)
         }
-        Operator::One(shard) => one::run(s, shard, f.pin, run).await,
+        Operator::One(shard) => leased::run(s, shard, f.pin, run).await,
         Operator::Any => {
             let shard = any_shard(&s.branches, run.catalog, s.client.info.id);
-            one::run(s, shard, f.pin, run).await
+            leased::run(s, shard, f.pin, run).await
         }
     }
 }

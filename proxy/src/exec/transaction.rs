@@ -155,7 +155,7 @@ pub(crate) async fn savepoint(s: &mut Session, name: &str) -> Result<(), Stop> {
         return Ok(());
     }
     s.branches.check_aborted().await?;
-    s.branches.transaction.open_in_words();
+    s.branches.transaction.open_explicitly();
     let known = s.branches.transaction.savepoints();
     if known.is_some_and(|list| list.len() >= SAVEPOINTS_MAX) {
         return Err(TransactionError::TooManySavepoints {

@@ -1,6 +1,6 @@
 //! A write on several shards: all parts succeed, or nothing stays.
 
-use super::one::Answered;
+use super::leased::Answered;
 use super::request::Request;
 use super::{row_numbers, transaction};
 use crate::session::diagnostics::{self, Diagnostics};
@@ -159,7 +159,7 @@ pub(super) async fn carry_out(s: &mut Session, mut write: Write) -> Result<Carri
         write.timestamp = None;
     }
     s.branches.check_aborted().await?;
-    s.branches.transaction.open_in_words();
+    s.branches.transaction.open_explicitly();
     let carried = match parts(s, &write, own).await {
         Ok(carried) => carried,
         Err(stop) => {

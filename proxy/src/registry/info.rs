@@ -106,13 +106,13 @@ impl SessionInfo {
     }
 
     /// Notes its own wait_timeout.
-    pub fn set_idle_limit(&self, limit: Option<Duration>) {
+    pub(crate) fn set_idle_limit(&self, limit: Option<Duration>) {
         let limit = limit.map_or(0, |l| l.as_millis() as u64);
         self.idle_limit_ms.store(limit, Ordering::Relaxed);
     }
 
     /// Notes who and where.
-    pub fn set_identity(&self, user: &str, database: Option<&str>) {
+    pub(crate) fn set_identity(&self, user: &str, database: Option<&str>) {
         let mut t = lock(&self.text);
         t.user = user.to_string();
         t.database = database.unwrap_or_default().to_string();
@@ -144,7 +144,7 @@ impl SessionInfo {
     }
 
     /// Notes how far a long statement is.
-    pub fn set_progress(&self, progress: String) {
+    pub(crate) fn set_progress(&self, progress: String) {
         lock(&self.text).progress = progress;
         self.has_progress.store(true, Ordering::Relaxed);
     }
@@ -160,7 +160,7 @@ impl SessionInfo {
     }
 
     /// Notes transaction and pins, and the redistribution that the transaction keeps from switching.
-    pub fn set_state(&self, in_transaction: bool, pins: &str, keeps: u64) {
+    pub(crate) fn set_state(&self, in_transaction: bool, pins: &str, keeps: u64) {
         if self.keeps.load(Ordering::Relaxed) != keeps {
             let since = self.since_ms();
             self.keeps_since_ms.store(since, Ordering::Relaxed);
@@ -198,7 +198,7 @@ impl SessionInfo {
     }
 
     /// What somebody asked for.
-    pub fn kill_state(&self) -> Kill {
+    pub(crate) fn kill_state(&self) -> Kill {
         match self.kill.load(Ordering::Acquire) {
             0 => Kill::No,
             1 => Kill::Query,
@@ -208,17 +208,17 @@ impl SessionInfo {
     }
 
     /// While half of a statement is taken back, neither KILL nor the client's leaving ends that.
-    pub fn set_cleaning_up(&self, yes: bool) {
+    pub(crate) fn set_cleaning_up(&self, yes: bool) {
         self.cleans_up.store(yes, Ordering::Relaxed);
     }
 
     /// True while that is so.
-    pub fn is_cleaning_up(&self) -> bool {
+    pub(crate) fn is_cleaning_up(&self) -> bool {
         self.cleans_up.load(Ordering::Relaxed)
     }
 
     /// The statement is over: a KILL QUERY that came too late is forgotten.
-    pub fn forget_kill_query(&self) {
+    pub(crate) fn forget_kill_query(&self) {
         let _ = self
             .kill
             .compare_exchange(1, 0, Ordering::AcqRel, Ordering::Relaxed);

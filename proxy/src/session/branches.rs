@@ -73,7 +73,7 @@ impl Branches {
         let is_single = mode == TransactionMode::Single;
         let begins = !client.settings.autocommit && !is_single;
         if begins && self.transaction == Transaction::Idle {
-            self.transaction.open_in_words();
+            self.transaction.open_explicitly();
         }
     }
 
@@ -302,7 +302,7 @@ impl Branches {
         }
         if self.transaction == Transaction::Idle {
             // A server opened it by itself: autocommit=0, or stored code.
-            self.transaction.open_in_words();
+            self.transaction.open_explicitly();
         }
         let locked = self.locked().next().is_some();
         let Some(open) = self.transaction.open_mut() else {

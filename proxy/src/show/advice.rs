@@ -83,7 +83,7 @@ pub(super) fn advice(
         }
     }
     let (then, others) = best;
-    (then < now).then(|| in_words(then, &others))
+    (then < now).then(|| advice_text(then, &others))
 }
 
 fn exchange<'t>(
@@ -158,7 +158,7 @@ fn keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> 
     named.filter_map(by).collect()
 }
 
-fn in_words(then: Effort, others: &[&Tried]) -> String {
+fn advice_text(then: Effort, others: &[&Tried]) -> String {
     let what = match then {
         Effort::OneShard => "one shard would answer",
         Effort::EachShard | Effort::Copies => "no rows would be copied",

@@ -4,7 +4,7 @@
 use super::condition;
 use crate::exec::relay::RelayOptions;
 use crate::exec::request::Request;
-use crate::exec::{Run, one};
+use crate::exec::{Run, leased};
 use crate::session::{Done, Session};
 use catalog::ShardId;
 use sql::cursor::Cursor;
@@ -32,6 +32,6 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
         status_set: run.more,
         ..Default::default()
     };
-    let (outcome, _) = one::exchange(s, shard, &request, run.plan.traits, options).await?;
+    let (outcome, _) = leased::exchange(s, shard, &request, run.plan.traits, options).await?;
     Ok(outcome)
 }

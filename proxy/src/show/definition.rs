@@ -2,7 +2,7 @@
 //! So a dump can be restored into tables that are placed as the old ones were.
 
 use super::answer;
-use crate::exec::{Run, one};
+use crate::exec::{Run, leased};
 use crate::session::{Done, Session};
 use catalog::{ShardId, Table};
 use schema::written::clause_of;
@@ -22,9 +22,9 @@ pub(super) fn takes_text(s: &Session, run: Run<'_>) -> bool {
 /// Asks the shard, on the session's own connection: a temporary table may have the name.
 pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run: Run<'_>) -> Done {
     if !takes_text(s, run) || clause_of(run.catalog, table).is_none() {
-        return one::run(s, shard, None, run).await;
+        return leased::run(s, shard, None, run).await;
     }
-    let mut set = one::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = leased::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
     let definition = set
         .rows
         .first_mut()

@@ -1,6 +1,6 @@
 //! SHOW TABLES and the like for a database whose objects live on several shards: each shard lists its own.
 
-use crate::exec::{Run, one, sizes};
+use crate::exec::{Run, leased, sizes};
 use crate::session::outcome::Conditions;
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{ShardId, TableName};
@@ -17,7 +17,7 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
     if list.sizes_of.is_some() && list.others.is_empty() && (has_params || !s.client.settings.utf8)
     {
         // Rows are put together as UTF-8 text; one shard's estimates serve a dump better than a refusal.
-        return one::run(s, list.home, None, run).await;
+        return leased::run(s, list.home, None, run).await;
     }
     let text = String::from_utf8_lossy(run.text).into_owned();
     let mut set = list_of(s, list.home, &text).await?;
@@ -77,7 +77,7 @@ async fn list_of(s: &mut Session, shard: ShardId, text: &str) -> Result<ResultSe
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
-    let answer = one::ask(s, shard, text).await;
+    let answer = leased::ask(s, shard, text).await;
     let conn = s.branches.held(shard)?.conn()?;
     let listed = answer.and_then(|a| a.rows().map_err(|e| conn.broken(e)));
     let (columns, rows) = match listed {

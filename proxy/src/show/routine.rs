@@ -3,7 +3,7 @@
 //! routine. Others are answered as a server answers them.
 
 use crate::exec::relay::{RelayError, RelayOptions, relay};
-use crate::exec::{Run, one};
+use crate::exec::{Run, leased};
 use crate::session::diagnostics::fetch;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::waiting::spawn_kill;
@@ -49,7 +49,7 @@ pub(crate) async fn run(
     if let Err(RelayError::Gone) = relayed {
         spawn_kill(pool.login.with_account(class.account), conn.thread_id);
     }
-    let end = relayed.map_err(|e| one::relay_failed(e, conn))?;
+    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
     let mut outcome = Outcome {
         path: Path::Exclusive,
         bytes: end.bytes,

@@ -3,7 +3,7 @@
 
 use super::answer;
 use super::definition::takes_text;
-use crate::exec::{Run, one};
+use crate::exec::{Run, leased};
 use crate::session::outcome::Conditions;
 use crate::session::{Done, Outcome, Session};
 use catalog::ShardId;
@@ -13,9 +13,9 @@ const TRACKING: &str = "session_track_";
 /// The shard's answer, with what the client has set of these, or else the server's defaults.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
     if !takes_text(s, run) {
-        return one::run(s, shard, None, run).await;
+        return leased::run(s, shard, None, run).await;
     }
-    let mut set = one::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = leased::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
     let is_tracking =
         |name: &Option<String>| name.as_ref().is_some_and(|n| n.starts_with(TRACKING));
     if set
@@ -24,7 +24,7 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
         .any(|row| row.first().is_some_and(is_tracking))
     {
         let sql = format!("SHOW GLOBAL VARIABLES LIKE '{TRACKING}%'");
-        for default in one::ask_rows(s, shard, &sql).await?.rows {
+        for default in leased::ask_rows(s, shard, &sql).await?.rows {
             let shown = set.rows.iter_mut().find(|r| r.first() == default.first());
             if let (Some([_, value]), [Some(name), default]) =
                 (shown.map(|r| &mut r[..]), &default[..])

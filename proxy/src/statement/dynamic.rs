@@ -1,7 +1,7 @@
 //! Dynamic SQL: PREPARE and EXECUTE IMMEDIATE as statements.
 
 use crate::exec::admission::{CarryOut, check_conditions};
-use crate::exec::{Run, call, default_shard, moving, one, plan};
+use crate::exec::{Run, call, default_shard, leased, moving, plan};
 use crate::plans::CachedPlan;
 use crate::session::branch::Branch;
 use crate::session::statements::PreparedText;
@@ -65,7 +65,7 @@ async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, Stop>
     let sql = format!(
         "SELECT CAST(IF(CHARSET({name}) = 'binary', {name}, CONVERT({name} USING {charset})) AS BINARY)"
     );
-    let answer = one::ask(s, shard, &sql).await?;
+    let answer = leased::ask(s, shard, &sql).await?;
     let conn = s.branches.held(shard)?.conn()?;
     let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
     let bytes = rows.into_iter().next().and_then(|r| r.into_iter().next()?);
@@ -109,7 +109,7 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
         s.client.statements.texts.insert(name.clone(), text);
     }
     branch.prepared_names.extend(name);
-    one::run(s, shard, None, run).await
+    leased::run(s, shard, None, run).await
 }
 
 /// The one shard that a text to prepare is for, whatever its parameters will be.
@@ -166,7 +166,7 @@ pub(super) async fn execute_prepared(s: &mut Session, run: Run<'_>) -> Done {
             None
         }
     };
-    let done = one::run(s, shard, None, run).await?;
+    let done = leased::run(s, shard, None, run).await?;
     if let Some((_, plan)) = &used
         && let (Some(moving), None) = (&plan.moving, &done.error)
     {

@@ -3,7 +3,7 @@
 //! that one answers as always.
 
 use crate::exec::planned_text::PlannedText;
-use crate::exec::{Run, any_shard, one};
+use crate::exec::{Run, any_shard, leased};
 use crate::session::waiting::Ending;
 use crate::session::{Done, Session, Stop};
 use crate::show;
@@ -38,10 +38,10 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
         _ => (None, &[][..]),
     };
     let parts = match &routed {
-        Some(Operator::One(shard)) => return one::run(s, *shard, None, run).await,
+        Some(Operator::One(shard)) => return leased::run(s, *shard, None, run).await,
         Some(Operator::Any) => {
             let any = any_shard(&s.branches, run.catalog, s.client.info.id);
-            return one::run(s, any, None, run).await;
+            return leased::run(s, any, None, run).await;
         }
         Some(several) => parts(several, text, run.catalog),
         None => Vec::new(),

@@ -2,7 +2,7 @@
 
 use crate::exec::admission::{CarryOut, check_conditions};
 use crate::exec::planned_text::PlannedText;
-use crate::exec::{Run, any_shard, one};
+use crate::exec::{Run, any_shard, leased};
 use crate::session::allowed::refuse_unsafe;
 use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
@@ -39,7 +39,7 @@ pub(super) async fn run(
             check_conditions(&s.worker, &plan.changes)?;
             s.branches.may_change = plan.changes.clone();
             // The whole text goes there, with what its statement asks of the connection.
-            let done = one::run(s, shard, None, Run { plan, ..run }).await?;
+            let done = leased::run(s, shard, None, Run { plan, ..run }).await?;
             if !plan.traits.stored_code
                 && let Some(branch) = s.branches.get(shard)
             {

@@ -163,7 +163,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The same of an index: a name with a length, of which it has a prefix only, is left out.
-    pub fn whole_columns(&mut self) -> Option<Vec<String>> {
+    pub(crate) fn whole_columns(&mut self) -> Option<Vec<String>> {
         let list = self.names_with_lengths()?.into_iter();
         let whole = list.filter(|(_, has_length)| !has_length);
         Some(whole.map(|(name, _)| name).collect())

@@ -6,7 +6,7 @@
 use crate::lexer::{Op, Token, TokenKind};
 
 /// Bytes after which a text ends; statements that are equal up to there count as one.
-pub const DIGEST_BYTES_MAX: usize = 64 << 10;
+pub(crate) const DIGEST_BYTES_MAX: usize = 64 << 10;
 
 /// Words that are written in capitals, sorted. Names are left as they are, since case can matter in them.
 const KEY_WORDS: [&str; 70] = [

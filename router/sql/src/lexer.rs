@@ -106,7 +106,7 @@ impl Token {
 }
 
 /// Tokens that one statement may have (a 64 MiB INSERT of numbers has less).
-pub const TOKENS_MAX: usize = 40_000_000;
+pub(crate) const TOKENS_MAX: usize = 40_000_000;
 
 /// Tokens and digest key of a text; kept and filled again, so that nothing is allocated.
 #[derive(Debug, Default, Clone)]
@@ -163,7 +163,7 @@ struct Lexer<'a, 'o> {
 }
 
 /// Bytes of a name without quotes.
-pub fn is_name_byte(b: u8) -> bool {
+pub(crate) fn is_name_byte(b: u8) -> bool {
     b.is_ascii_alphanumeric() || b == b'_' || b == b'$' || b >= 0x80
 }
 

@@ -47,7 +47,7 @@ pub fn unescape<'a>(raw: &'a [u8], mode: LexMode) -> Option<Cow<'a, [u8]>> {
 }
 
 /// The unescaped text of a Str token, if it is UTF-8.
-pub fn string_of(text: &[u8], token: Token, mode: LexMode) -> Option<String> {
+pub(crate) fn string_of(text: &[u8], token: Token, mode: LexMode) -> Option<String> {
     if token.kind != TokenKind::Str {
         return None;
     }

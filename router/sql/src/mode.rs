@@ -156,7 +156,7 @@ impl Flavor {
     }
 
     /// True if `SELECT /*+ ... */` holds hints: MySQL since 5.7.7, MariaDB since 12.0.
-    pub fn has_hints(&self) -> bool {
+    pub(crate) fn has_hints(&self) -> bool {
         let since = if self.mariadb { 120_000 } else { 50_707 };
         self.newest >= since
     }

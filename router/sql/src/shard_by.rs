@@ -336,7 +336,7 @@ fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
 
 /// Reads CREATE or DROP SHARDING RULE, ALTER TABLE ... RESHARD and CANCEL DDL JOB; `None` if it is none of
 /// them.
-pub fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
+pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
     if c.eat_all(&["CANCEL", "DDL", "JOB"]) {
         let token = c.peek().filter(|t| t.kind == TokenKind::Int);
         let id = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());

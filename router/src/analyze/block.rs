@@ -286,7 +286,7 @@ impl<'a> Query<'a> {
 
 impl<'a> Piece<'a> {
     /// The column, if it is nothing else than one.
-    pub fn plain_column(&self) -> Option<&NamedColumn<'a>> {
+    pub(crate) fn plain_column(&self) -> Option<&NamedColumn<'a>> {
         let mut expr = self.expr;
         while let Expr::Nested(inner) = expr {
             expr = inner;
@@ -361,7 +361,7 @@ impl<'a> Block<'a> {
     }
 
     /// True for SELECT DISTINCT.
-    pub fn is_distinct(&self) -> bool {
+    pub(crate) fn is_distinct(&self) -> bool {
         match self.kind {
             BlockKind::Select(s) => s
                 .distinct

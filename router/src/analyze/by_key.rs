@@ -32,7 +32,7 @@ struct Reader<'s, 'a> {
 impl Analysis<'_> {
     /// Finds out whether what keeps shards from answering is only that rows of one key are looked at
     /// together. Then nothing but the order, the limit and the groups of the whole is left to merge.
-    pub fn check_by_key(&mut self) {
+    pub(crate) fn check_by_key(&mut self) {
         let is_certain = self.doubt.is_none() && self.is_understood && !self.has_odd_syntax;
         let of_rows = self.calls.iter().all(Call::is_same_beside_other_shards);
         if self.obstacle.is_none() || !is_certain || !of_rows || self.sharded().is_empty() {

@@ -91,17 +91,17 @@ impl Call {
     }
 
     /// True for `full_text`.
-    pub fn is_full_text(&self) -> bool {
+    pub(crate) fn is_full_text(&self) -> bool {
         self.function.is_none() && self.name == "MATCH"
     }
 
     /// True if it makes one value of the rows of a group.
-    pub fn is_aggregate(&self) -> bool {
+    pub(crate) fn is_aggregate(&self) -> bool {
         !self.is_windowed && self.function.is_some_and(|f| f.kind == RowScope::Aggregate)
     }
 
     /// True if its value is that of several rows.
-    pub fn combines_rows(&self) -> bool {
+    pub(crate) fn combines_rows(&self) -> bool {
         self.is_windowed || self.function.is_some_and(|f| f.kind != RowScope::Row)
     }
 

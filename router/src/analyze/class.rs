@@ -23,7 +23,7 @@ pub struct Class {
 
 impl Class {
     /// True if its value follows from one row, and is the same wherever it is computed.
-    pub fn is_of_one_row(self) -> bool {
+    pub(crate) fn is_of_one_row(self) -> bool {
         let Self {
             has_aggregate,
             has_window,

@@ -6,7 +6,7 @@ use errors::Obstacle;
 
 impl Analysis<'_> {
     /// Checks that all sharded instances are joined key by key, so that partners share a shard.
-    pub fn check_colocation(&mut self) {
+    pub(crate) fn check_colocation(&mut self) {
         let sharded = self.sharded();
         if let Some(&i) = sharded.iter().find(|i| self.instances[**i].depth > 0) {
             let table = self.instances[i].alias.clone();

@@ -42,7 +42,7 @@ fn changes_nothing(assignment: &Assignment) -> bool {
 }
 
 /// True for an UPDATE that may change a sharding key, so that rows may have to move.
-pub fn updates_key(a: &Analysis<'_>) -> bool {
+pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
     let Some(BlockKind::Update(u)) = a.blocks.first().map(|b| b.kind) else {
         return false;
     };
@@ -55,7 +55,7 @@ pub fn updates_key(a: &Analysis<'_>) -> bool {
 }
 
 /// Checks an UPDATE; notes what keeps it on one shard.
-pub fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
+pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
     for assignment in u.assignments.iter().filter(|a| !changes_nothing(a)) {
         let column = assigned(assignment).ok_or(WriteError::TupleAssignment)?;
         for i in a.sharded() {
@@ -81,7 +81,7 @@ pub fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
 }
 
 /// Checks a DELETE; notes what keeps it on one shard.
-pub fn check_delete(a: &mut Analysis<'_>, d: &Delete) -> Result<(), Refusal> {
+pub(crate) fn check_delete(a: &mut Analysis<'_>, d: &Delete) -> Result<(), Refusal> {
     let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &d.from;
     let joined = !d.tables.is_empty()
         || d.using.is_some()
@@ -121,7 +121,7 @@ fn common(
 }
 
 /// A write to a reference table must have the same effect on every shard.
-pub fn check_reference_write(a: &Analysis<'_>, traits: Traits) -> Result<(), Refusal> {
+pub(crate) fn check_reference_write(a: &Analysis<'_>, traits: Traits) -> Result<(), Refusal> {
     if a.any_placement(|p| !matches!(p, Placement::Reference)) {
         return Err(WriteError::ReferenceSources.into());
     }

@@ -47,7 +47,7 @@ impl Facts {
     }
 
     /// Takes over all facts of `other`, which hold besides.
-    pub fn and_all(&mut self, other: Facts) {
+    pub(crate) fn and_all(&mut self, other: Facts) {
         for (c, d) in other.columns {
             self.and(c, d);
         }
@@ -85,7 +85,7 @@ impl Facts {
     }
 
     /// Carries facts along the edges until nothing changes.
-    pub fn propagate(&mut self) {
+    pub(crate) fn propagate(&mut self) {
         for _ in 0..=self.edges.len() {
             let mut changed = false;
             for (from, to) in self.edges.clone() {

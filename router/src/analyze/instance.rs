@@ -89,7 +89,7 @@ impl TableInstance {
     }
 
     /// True for a view that divides: its columns have more digits than they show.
-    pub fn shows_quotients(&self) -> bool {
+    pub(crate) fn shows_quotients(&self) -> bool {
         let query = self.table().and_then(|t| t.definition.view.as_deref());
         query.is_some_and(|q| q.contains('/') || q.contains("avg("))
     }
@@ -101,7 +101,7 @@ impl TableInstance {
 
     /// Columns about which facts are gathered: those of the sharding key, or those of information_schema that
     /// hold names of objects.
-    pub fn fact_width(&self) -> usize {
+    pub(crate) fn fact_width(&self) -> usize {
         match &self.relation {
             Relation::InformationSchema(Some(o)) => o.columns().count(),
             _ => self.sharding().map_or(0, |s| s.key.len()),

@@ -36,7 +36,7 @@ pub(super) struct Restricting<'s, 'a> {
 
 impl<'a> Analysis<'a> {
     /// What restricts an instance, besides what may have been misread.
-    pub fn restrictions(&self, i: TableInstanceId) -> Vec<Restriction> {
+    pub(crate) fn restrictions(&self, i: TableInstanceId) -> Vec<Restriction> {
         if self.doubt.is_some() || !self.is_understood {
             return Vec::new();
         }
@@ -60,7 +60,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// True if an outer join may put NULLs in the place of its columns, or that is not known.
-    pub fn may_be_missing(&self, i: TableInstanceId) -> bool {
+    pub(crate) fn may_be_missing(&self, i: TableInstanceId) -> bool {
         let block = &self.blocks[self.instances[i].block];
         let mut from = block.from.iter();
         !from.any(|item| through(item, i, &mut Vec::new()) == Some(false))

@@ -206,7 +206,7 @@ fn is_modifier_in_place(text: &[u8], tokens: &[Token], at: usize, name: &str) ->
 }
 
 /// A function that is stored in a database or loaded, as far as one can tell.
-pub fn stored_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<String> {
+pub(crate) fn stored_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<String> {
     let at = stored_calls(text, tokens, flavor).next()?;
     name_of(text, tokens[at])
 }
@@ -218,13 +218,17 @@ pub fn stored_calls(text: &[u8], tokens: &[Token], flavor: Flavor) -> impl Itera
 
 /// The first thing that looks like a call of a function which is not known to be built in, whatever the
 /// statement's syntax is.
-pub fn unknown_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<String> {
+pub(crate) fn unknown_call(text: &[u8], tokens: &[Token], flavor: Flavor) -> Option<String> {
     let at = find(text, tokens, flavor, &[]).next()?;
     name_of(text, tokens[at])
 }
 
 /// Where MATCH, AGAINST and the like stand: they only look like calls, and need the real table.
-pub fn needs_table(text: &[u8], tokens: &[Token], flavor: Flavor) -> impl Iterator<Item = usize> {
+pub(crate) fn needs_table(
+    text: &[u8],
+    tokens: &[Token],
+    flavor: Flavor,
+) -> impl Iterator<Item = usize> {
     let functions: Vec<usize> = stored_calls(text, tokens, flavor).collect();
     find(text, tokens, flavor, &[]).filter(move |at| !functions.contains(at))
 }

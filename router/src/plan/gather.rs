@@ -35,7 +35,7 @@ use std::sync::Arc;
 use used::UsedNames;
 
 /// Overrides sql_select_limit.
-pub const NO_LIMIT: &str = "LIMIT 18446744073709551615";
+pub(crate) const NO_LIMIT: &str = "LIMIT 18446744073709551615";
 
 /// What is copied for a statement.
 #[derive(Debug, Clone)]
@@ -129,7 +129,7 @@ impl GatherTable {
     }
 
     /// What is copied of each row, for people.
-    pub fn columns_text(&self) -> &'static str {
+    pub(crate) fn columns_text(&self) -> &'static str {
         match self.columns {
             Some(_) => "the columns that the statement names",
             None => "whole rows",

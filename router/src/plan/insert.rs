@@ -179,7 +179,7 @@ fn has_default(table: &Table, column: &str) -> bool {
 
 impl InsertPlan {
     /// True if the rows follow the table's own order of columns: `INSERT INTO t VALUES (1, 2)`.
-    pub fn lists_no_columns(&self) -> bool {
+    pub(crate) fn lists_no_columns(&self) -> bool {
         self.insert.columns.is_none() && !self.rows().is_empty() && !self.is_empty_row(0)
     }
 
@@ -219,12 +219,12 @@ impl InsertPlan {
     }
 
     /// True if a row is `()` and every column takes its default.
-    pub fn is_empty_row(&self, row: usize) -> bool {
+    pub(crate) fn is_empty_row(&self, row: usize) -> bool {
         self.values(row).is_empty()
     }
 
     /// The value that stands for the AUTO_INCREMENT column in `row`, if the row has one.
-    pub fn auto_value(&self, row: usize) -> Option<&Value> {
+    pub(crate) fn auto_value(&self, row: usize) -> Option<&Value> {
         self.values(row).get(self.auto.flatten()?)
     }
 }

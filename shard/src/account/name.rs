@@ -50,7 +50,7 @@ impl AccountId {
     }
 
     /// True if it makes definitions.
-    pub fn is_definitions(self) -> bool {
+    pub(crate) fn is_definitions(self) -> bool {
         self.0 & 2 != 0
     }
 }

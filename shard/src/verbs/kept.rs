@@ -71,7 +71,7 @@ impl ServerConn {
     }
 
     /// True if its part of a transaction is committed already, and undone if the others do not follow.
-    pub fn is_provisional(&self) -> bool {
+    pub(crate) fn is_provisional(&self) -> bool {
         matches!(self.begun, Begun::Provisional)
     }
 

@@ -224,7 +224,7 @@ pub async fn forget_images<'t>(
 
 /// The same for one transaction, whichever tables it changed: all at once, or an undo that comes in between
 /// would find a part of them.
-pub async fn keep_changes(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
+pub(crate) async fn keep_changes(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
     let images = undo_tables(conn).await?;
     conn.run("START TRANSACTION").await?;
     let mut done = async || -> Result<(), ShardError> {

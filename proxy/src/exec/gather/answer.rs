@@ -4,7 +4,7 @@ use super::request;
 use super::scratch::Scratch;
 use crate::exec::relay::{RelayEnd, RelayError, RelayOptions, relay};
 use crate::exec::request::Request;
-use crate::exec::{Run, one, user_variables};
+use crate::exec::{Run, leased, user_variables};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::waiting::{spawn_kill, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
@@ -52,7 +52,7 @@ pub(in crate::exec) async fn answer_by(
         // The client is gone, and the server does not notice.
         spawn_kill(login, conn.thread_id);
     }
-    let end = relayed.map_err(|e| one::relay_failed(e, conn))?;
+    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
     let learned = learn(s, conn, &end, traits, run).await;
     learned.map_err(|stop| {
         conn.dirty = true;

@@ -2,7 +2,7 @@
 
 use super::scratch::Scratch;
 use crate::exec::request::Request;
-use crate::exec::{Run, one, session_values};
+use crate::exec::{Run, leased, session_values};
 use crate::session::waiting::Ending;
 use crate::session::{Session, Stop};
 use catalog::TableName;
@@ -16,11 +16,11 @@ pub(in crate::exec) async fn on_copies(
     run: Run<'_>,
 ) -> Result<Request, Stop> {
     let request = match scratch.searches.taken_out(run.text, &run.lexed.tokens) {
-        None => one::request(s, run),
+        None => leased::request(s, run),
         Some(text) => {
             let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());
             let tokens = lexed.map_err(Refusal::syntax)?.tokens;
-            one::request_with(s, run, session_values::replace(s, &text, &tokens))
+            leased::request_with(s, run, session_values::replace(s, &text, &tokens))
         }
     };
     let text = match &request {
@@ -42,5 +42,5 @@ pub(in crate::exec) async fn on_copies(
     let Some(text) = ending.waits(&s.io, &s.client.info, writing).await? else {
         return Ok(request);
     };
-    Ok(one::request_with(s, run, text))
+    Ok(leased::request_with(s, run, text))
 }

@@ -1,7 +1,7 @@
 //! SET SESSION TRANSACTION, tx_isolation and the like are for the transactions that come: an open one stays
 //! what it is, on shards that it has not touched yet, too.
 
-use crate::exec::{Run, default_shard, one};
+use crate::exec::{Run, default_shard, leased};
 use crate::session::settings::is_on;
 use crate::session::{Session, Stop};
 use errors::AvailabilityError;
@@ -49,7 +49,7 @@ async fn of_server(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, 
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
-    let answer = one::ask(s, shard, &format!("SELECT @@global.{name}")).await?;
+    let answer = leased::ask(s, shard, &format!("SELECT @@global.{name}")).await?;
     let rows = answer.text_rows().unwrap_or_default();
     let level = rows.into_iter().next().and_then(|r| r.into_iter().next());
     let shard = || run.catalog.shard_name(shard).to_string();

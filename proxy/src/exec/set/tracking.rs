@@ -2,7 +2,7 @@
 //! reports by them. Drivers decode results by these reports, and learn their isolation level from them.
 
 use super::text::is_proxys;
-use crate::exec::{Run, any_shard, one};
+use crate::exec::{Run, any_shard, leased};
 use crate::session::settings::SessionSettings;
 use crate::session::{Session, Stop};
 use errors::SettingError;
@@ -132,7 +132,7 @@ async fn shown(
     s.branches
         .acquire_to_read(&s.worker, &s.client, shard, false)
         .await?;
-    let answer = one::ask(s, shard, &sql).await;
+    let answer = leased::ask(s, shard, &sql).await;
     let conn = s.branches.held(shard)?.conn()?;
     match answer.and_then(|a| a.text_rows().map_err(|e| conn.broken(e))) {
         Ok(rows) => Ok(rows

@@ -29,7 +29,7 @@ pub fn shards_of(catalog: &Catalog, table: &Table) -> Vec<ShardId> {
 }
 
 /// Shards that get a new table by a rule, or by none.
-pub fn shards_by(catalog: &Catalog, rule: Option<&Rule>, home: ShardId) -> Vec<ShardId> {
+pub(crate) fn shards_by(catalog: &Catalog, rule: Option<&Rule>, home: ShardId) -> Vec<ShardId> {
     match rule.map(|r| &r.by) {
         None | Some(ShardBy::Single { shard: None }) => vec![home],
         Some(ShardBy::Single { shard: Some(name) }) => {
