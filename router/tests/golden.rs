@@ -92,6 +92,11 @@ impl Build {
         });
         table.definition = TableDefinition {
             columns: columns.collect(),
+            unique_keys: vec![catalog::definition::UniqueKey {
+                name: "PRIMARY".into(),
+                columns: vec!["id".into()],
+                partial: Vec::new(),
+            }],
             ..TableDefinition::default()
         }
         .into();

@@ -77,8 +77,8 @@ impl Transaction {
         self.open_mut().map(|open| &mut open.savepoints)
     }
 
-    /// Opens it with BEGIN on each shard, if it is not yet. Under autocommit=0 a server opens one by itself with the first
-    /// table that it touches, which is too late for savepoints and for more than one shard.
+    /// Opens it with BEGIN on each shard, if it is not yet. Under autocommit=0 a server opens one
+    /// with the first table that it touches, which is too late for savepoints and for more than one shard.
     pub(crate) fn open_explicitly(&mut self) {
         if !matches!(self, Transaction::Open(_)) {
             *self = Transaction::Open(Open::by(Begin::default()));
