@@ -9,24 +9,28 @@ use sql::{Op, Token, TokenKind};
 pub struct Offset(Source);
 
 impl Offset {
-    /// That of `LIMIT 2, 3` or `LIMIT 3 OFFSET 2` outside of parentheses.
+    /// That of `LIMIT 2, 3`, `LIMIT 3 OFFSET 2` or `OFFSET 2 ROWS` outside of parentheses.
     pub fn of(text: &[u8], tokens: &[Token]) -> Option<Self> {
         let is = |at: usize, word: &[u8]| tokens.get(at).is_some_and(|t| is_word(text, *t, word));
-        let (mut depth, mut limit) = (0, None);
+        let (mut depth, mut offset) = (0, None);
         for (at, token) in tokens.iter().enumerate() {
             match token.kind {
                 TokenKind::Op(Op::LParen) => depth += 1,
                 TokenKind::Op(Op::RParen) => depth -= 1,
-                _ if depth == 0 && is(at, b"LIMIT") => limit = Some(at),
+                _ if depth > 0 => {}
+                _ if is(at, b"LIMIT") => {
+                    offset = match tokens.get(at + 2).map(|t| t.kind) {
+                        Some(TokenKind::Op(Op::Comma)) => Some(at + 1),
+                        _ => is(at + 2, b"OFFSET").then_some(at + 3),
+                    };
+                }
+                _ if is(at, b"OFFSET") && (is(at + 2, b"ROWS") || is(at + 2, b"ROW")) => {
+                    offset = Some(at + 1)
+                }
                 _ => {}
             }
         }
-        let limit = limit?;
-        let at = match tokens.get(limit + 2)?.kind {
-            TokenKind::Op(Op::Comma) => limit + 1,
-            _ if is(limit + 2, b"OFFSET") => limit + 3,
-            _ => return None,
-        };
+        let at = offset?;
         let params_before = tokens
             .iter()
             .take(at)

@@ -176,15 +176,39 @@ impl Words<'_> {
         out
     }
 
+    /// Parameters, and the variables of the outermost block: others are not known in all of the body, and
+    /// their name means a system variable elsewhere.
+    fn declared(self) -> Vec<String> {
+        let parameters = self.items(1).into_iter();
+        let mut places: Vec<usize> = parameters
+            .map(|at| at + usize::from(self.is(at, &["IN"])))
+            .collect();
+        let compound = ["BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"];
+        let first = (0..self.tokens.len()).find(|at| self.is(*at, &compound));
+        if let Some(begin) = first.filter(|at| self.is(*at, &["BEGIN"])) {
+            let outermost =
+                (begin + 1..self.tokens.len()).take_while(|at| !self.is(*at, &["BEGIN"]));
+            for declare in outermost.filter(|at| self.is(*at, &["DECLARE"])) {
+                let mut at = declare + 1;
+                while self.is_op(at + 1, Op::Comma) {
+                    places.push(at);
+                    at += 2;
+                }
+                if !self.is(at + 1, &["CONDITION", "CURSOR", "HANDLER"]) {
+                    places.push(at);
+                }
+            }
+        }
+        places.into_iter().filter_map(|at| self.name(at)).collect()
+    }
+
     /// False if a SET may be one of a system variable.
     fn sets_own_variables(self) -> bool {
         let behind = |word: &'static str| {
             let places = (0..self.tokens.len()).filter(move |at| self.is(*at, &[word]));
             places.map(|at| at + 1)
         };
-        let declared = behind("DECLARE").chain([1]).flat_map(|at| self.items(at));
-        let declared = declared.map(|at| at + usize::from(self.is(at, &["IN"])));
-        let declared: Vec<String> = declared.filter_map(|at| self.name(at)).collect();
+        let declared = self.declared();
         let is_type =
             |at: usize| self.is_op(at, Op::LParen) || self.is(at - 2, &["CHARACTER", "CHAR"]);
         let mut assigned = behind("SET")
@@ -243,6 +267,10 @@ mod tests {
             "BEGIN CALL p(); RETURN 1; END",
             "BEGIN DECLARE a TYPE OF t.a; RETURN 1; END",
             "BEGIN SET x = 1, time_zone = '+01:00'; RETURN 1; END",
+            "BEGIN DECLARE EXIT HANDLER FOR 1062 SET x = 1, time_zone = '+01:00'; RETURN 1; END",
+            "BEGIN BEGIN DECLARE time_zone INT; END; SET time_zone = '+01:00'; RETURN 1; END",
+            "BEGIN DECLARE time_zone CONDITION FOR 1062; SET time_zone = '+01:00'; RETURN 1; END",
+            "IF x THEN BEGIN DECLARE sql_mode INT; END; ELSE SET sql_mode = 4; RETURN 1; END IF",
             "BEGIN SET SESSION sql_mode = ''; RETURN 1; END",
             "BEGIN SET @@sql_mode = ''; RETURN 1; END",
             "RETURN @n := @n + 1",

@@ -72,14 +72,13 @@ async fn comments_hide_nothing() {
 #[tokio::test]
 async fn quotes_end_where_the_server_ends_them() {
     let (mut c, _) = twenty().await;
-    for (mode, sql) in [
-        ("ANSI_QUOTES", r#"SELECT COUNT(*), @"a\", 1 FROM t -- ""#),
-        ("", r"SELECT COUNT(*), x'41''\'', 1 FROM t -- '"),
-    ] {
-        c.exec_drop("SET sql_mode = ?", (mode,)).await.unwrap();
-        let row: Row = c.query_first(sql).await.unwrap().unwrap();
-        assert_eq!(row.get::<u32, _>(0), Some(20), "{sql}");
-    }
+    run(&mut c, &["SET sql_mode = 'ANSI_QUOTES'"]).await;
+    let (code, text) = error_of(&mut c, r#"SELECT COUNT(*), @"a\", 1 FROM t -- ""#).await;
+    assert!(code == 1235 && text.contains(r#"name @"a\" is"#), "{text}");
+    run(&mut c, &["SET sql_mode = ''"]).await;
+    let sql = r"SELECT COUNT(*), x'41''\'', 1 FROM t -- '";
+    let row: Row = c.query_first(sql).await.unwrap().unwrap();
+    assert_eq!(row.get::<u32, _>(0), Some(20));
     assert_eq!(error_of(&mut c, "SET NAMES 'gbk\\0'").await.0, 1235);
     let mode = r"SET sql_mode = 'NO_BACKSLASH_ESCAPES'";
     run(&mut c, &[mode]).await;

@@ -245,3 +245,24 @@ async fn a_function_in_quotes_is_the_function() {
         "{copies:?}"
     );
 }
+
+#[tokio::test]
+async fn what_only_looks_like_a_key_set_to_itself_is_a_change_of_it() {
+    let (mut c, _db) = database().await;
+    let setup = "CREATE TABLE k (id INT, n INT) SHARD BY HASH (id); \
+                 CREATE TABLE k2 (id INT) SHARD BY HASH (id); \
+                 INSERT INTO k (id) VALUES (1), (2), (3), (4), (5), (6); \
+                 CREATE TABLE r (`current_role` INT) SHARD BY HASH (`current_role`); \
+                 INSERT INTO r VALUES (1), (2), (3), (4)";
+    c.query_drop(setup).await.unwrap();
+    // Rows without a primary key cannot move.
+    for sql in [
+        "UPDATE k LEFT JOIN k2 USING (id) SET id = k2.id",
+        "UPDATE r SET `current_role` = current_role",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
+    }
+    c.query_drop("UPDATE k SET id = id, k.id = k.id, n = 1")
+        .await
+        .unwrap();
+}

@@ -4,6 +4,19 @@ use catalog::DayWindow;
 use catalog::reshard::{Goal, ReshardLimits, TableProgress};
 use serde::{Deserialize, Serialize};
 
+fn one_or_several<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Names {
+        One(String),
+        Several(Vec<String>),
+    }
+    Ok(match Names::deserialize(from)? {
+        Names::One(name) => vec![name],
+        Names::Several(names) => names,
+    })
+}
+
 /// What is to move.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -22,7 +35,8 @@ pub enum ReshardWhat {
     },
     /// Every row leaves some shards.
     Drain {
-        /// Their names.
+        /// Their names; earlier versions had one `shard`.
+        #[serde(alias = "shard", deserialize_with = "one_or_several")]
         shards: Vec<String>,
     },
     /// A shard that has no rows of its own any more leaves the cluster.

@@ -373,6 +373,24 @@ impl Change<'_> {
         .into()
     }
 
+    /// Notes how far shard number `i` of the job is.
+    pub(super) async fn note_progress(
+        &mut self,
+        job: &mut Running,
+        i: usize,
+        progress: ShardProgress,
+    ) -> Result<(), Stop> {
+        job.shards[i].1 = progress.clone();
+        let (job, shard) = (job.id, job.shards[i].0);
+        self.propose(Command::Progress {
+            job,
+            shard,
+            progress,
+        })
+        .await
+        .map(drop)
+    }
+
     /// Ends a job whose statement is done everywhere.
     pub(super) async fn finish_job(&mut self, job: &Running, effect: Effect) -> Result<(), Stop> {
         let catalog = self

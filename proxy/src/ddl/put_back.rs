@@ -7,7 +7,7 @@ use super::on_shard::{Answer, Ends};
 use super::rehearsal::is_of_rows;
 use crate::exec::Run;
 use crate::session::Stop;
-use catalog::{Command, ShardId, ShardProgress, TableName};
+use catalog::{ShardId, ShardProgress, TableName};
 use futures_util::future::join_all;
 use router::traits::is_word;
 use schema::reverse::reverse;
@@ -154,22 +154,5 @@ impl Change<'_> {
         let now = self.definition_on(shard, name).await?;
         let clauses = reverse(before, &now, self.worker.flavor.get())?;
         (self.client.settings.utf8 || clauses.is_ascii()).then_some(clauses)
-    }
-
-    async fn note_progress(
-        &mut self,
-        job: &mut Running,
-        i: usize,
-        progress: ShardProgress,
-    ) -> Result<(), Stop> {
-        job.shards[i].1 = progress.clone();
-        let (job, shard) = (job.id, job.shards[i].0);
-        self.propose(Command::Progress {
-            job,
-            shard,
-            progress,
-        })
-        .await
-        .map(drop)
     }
 }

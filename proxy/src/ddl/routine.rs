@@ -1,11 +1,13 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
+use super::job::Running;
 use super::{Change, answer, triggers};
 use crate::exec::{Run, leased, transaction};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
-use crate::session::{Done, Session};
-use catalog::{Placement, Table};
+use crate::session::{Done, Session, Stop};
+use catalog::job::Effect;
+use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
 use errors::{ClientError, DdlError};
 use router::names::{Common, named};
 use router::plan::ddl::check::check_routine;
@@ -43,18 +45,29 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
     let all_stay = run.catalog.check_all_stay();
     all_stay.map_err(meta_client::MetaError::from)?;
     transaction::commit_all(s).await?;
+    define(s, name, (home, common != Common::Nothing), run).await
+}
+
+async fn define(
+    s: &mut Session,
+    name: &ObjectName,
+    (home, uses_tables): (ShardId, bool),
+    run: Run<'_>,
+) -> Done {
     let mut change = Change::of(s);
     let tables = change.with_trigger(name, run);
-    change.check_free(&tables, run).await?;
     if tables.is_empty() {
         change.drop_unknown_trigger(name, home, run).await?;
     }
-    let uses_tables = common != Common::Nothing;
+    let job = change.start_trigger_job(&tables, home, run).await?;
     let Some(manager) = change.manager_of(home) else {
-        let done = leased::run(s, home, None, run).await?;
+        let done = leased::run(s, home, None, run).await;
         let mut change = Change::of(s);
+        let is_done = done.as_ref().is_ok_and(|done| done.error.is_none());
+        change.end_trigger_job(job, is_done).await;
+        let done = done?;
         let was_there = matches!(&done.conditions, Conditions::Known(said) if existed(said));
-        if done.error.is_none() && !was_there {
+        if is_done && !was_there {
             change
                 .on_other_shards(name, (home, uses_tables), run)
                 .await?;
@@ -62,7 +75,9 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
         change.read_again(&tables).await;
         return Ok(done);
     };
-    let (ok, mut warnings) = change.define(&manager, home, name, run).await?;
+    let defined = change.define(&manager, home, name, run).await;
+    change.end_trigger_job(job, defined.is_ok()).await;
+    let (ok, mut warnings) = defined?;
     let mut change = Change::of(s);
     if !existed(&warnings) {
         change
@@ -72,6 +87,39 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
     change.read_again(&tables).await;
     warnings.add(change.notes);
     Ok(answer(s, ok, warnings, run))
+}
+
+impl Change<'_> {
+    /// A trigger changes its table, whose images for an undo depend on it: that needs a job.
+    async fn start_trigger_job(
+        &mut self,
+        tables: &[TableName],
+        home: ShardId,
+        run: Run<'_>,
+    ) -> Result<Option<Running>, Stop> {
+        let known = tables.iter().filter(|t| self.find(t).is_some());
+        let known: Vec<TableName> = known.cloned().collect();
+        if known.is_empty() {
+            return self.check_free(tables, run).await.map(|()| None);
+        }
+        let statement = String::from_utf8_lossy(run.text);
+        self.start_job(&statement, known, &[home]).await.map(Some)
+    }
+
+    /// The statement is done or not, whatever becomes of its job; one that stays is taken up by repeating it.
+    async fn end_trigger_job(&mut self, job: Option<Running>, is_done: bool) {
+        let Some(mut job) = job else { return };
+        let ended = async {
+            if !is_done {
+                return self.abandon_job(&job).await;
+            }
+            self.note_progress(&mut job, 0, ShardProgress::Done).await?;
+            self.finish_job(&job, Effect::Nothing).await
+        };
+        if ended.await.is_err() {
+            tracing::warn!(job = job.id.0, "the job of a trigger stays");
+        }
+    }
 }
 
 /// True if IF NOT EXISTS has left a routine as it was (ER_SP_ALREADY_EXISTS).

@@ -54,24 +54,21 @@ pub(super) async fn open_for_read(
     if !reads || is_locked || !s.client.settings.autocommit || s.branches.in_transaction() {
         return Ok(false);
     }
-    // Locks that all shards keep until the end give one moment too, and no snapshot would be read.
-    let snapshot = f.access == Access::Read;
+    // Of a locking read too: its subqueries lock nothing.
     let begin = Begin {
-        snapshot,
-        read_only: snapshot.then_some(true),
+        snapshot: true,
+        read_only: (f.access == Access::Read).then_some(true),
     };
     s.branches.transaction = Transaction::Open(Open {
         is_hidden: true,
         ..Open::by(begin)
     });
-    if snapshot {
-        // The only level under which a snapshot holds.
-        s.branches.next = Some(NextTransaction {
-            isolation: Some("REPEATABLE READ".to_string()),
-            read_only: None,
-        });
-        Box::pin(open(s, run)).await?;
-    }
+    // The only level under which a snapshot holds.
+    s.branches.next = Some(NextTransaction {
+        isolation: Some("REPEATABLE READ".to_string()),
+        read_only: None,
+    });
+    Box::pin(open(s, run)).await?;
     Ok(true)
 }
 

@@ -8,7 +8,7 @@ use crate::traits::Traits;
 use catalog::Placement;
 use catalog::SameName;
 use errors::{Obstacle, WriteError};
-use sqlparser::ast::{Assignment, AssignmentTarget, Delete, Expr, FromTable, Ident, Update};
+use sqlparser::ast::{Assignment, AssignmentTarget, Delete, Expr, FromTable, Update};
 
 /// The name of an assigned column.
 fn assigned(assignment: &Assignment) -> Option<String> {
@@ -28,16 +28,17 @@ fn changes_nothing(assignment: &Assignment) -> bool {
         Expr::CompoundIdentifier(parts) => parts,
         _ => return false,
     };
-    // A column can be called `default` or `@a`, which mean something else without quotes.
-    let is_word = |i: &Ident| {
-        i.quote_style.is_none() && (i.value.is_name("DEFAULT") || i.value.starts_with('@'))
-    };
     let target = parts(name).unwrap_or_default();
-    // A name with fewer parts means the same column, or is ambiguous to the server.
-    let mut pairs = target.iter().rev().zip(value.iter().rev());
-    let is_named = pairs
-        .next()
-        .is_some_and(|(a, b)| a.value.is_name(&b.value) && !is_word(b));
+    // With fewer parts it may be another table's, under USING.
+    if target.len() != value.len() {
+        return false;
+    }
+    let mut pairs = target.iter().zip(value).rev();
+    let is_named = pairs.next().is_some_and(|(column, value)| {
+        // Without its quotes the name of a column can mean something else: DEFAULT, CURRENT_ROLE, @a.
+        let is_word = value.quote_style.is_none() && column.quote_style.is_some();
+        column.value.is_name(&value.value) && !is_word
+    });
     is_named && pairs.all(|(a, b)| a.value == b.value)
 }
 

@@ -139,3 +139,38 @@ async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
     let (code, text) = error_of(&mut c, "UPDATE g SET v = ''").await;
     assert!(code == 1235 && text.contains("trigger, refuses"), "{text}");
 }
+
+#[tokio::test]
+async fn a_trigger_of_a_single_table_is_made_again_and_an_undo_leaves_other_columns() {
+    let [mut c, mut other] = two_sessions("compensating").await;
+    let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
+    let make = format!("CREATE DATABASE {db}_2 DEFAULT SHARD s2");
+    let trigger = "CREATE TRIGGER counts BEFORE UPDATE ON g FOR EACH ROW SET NEW.n = OLD.n + 1";
+    let table = "CREATE TABLE g (id INT PRIMARY KEY, v INT, w INT, n INT)";
+    let there = format!("USE {db}_2");
+    run(
+        &mut other,
+        &[
+            &make,
+            &there,
+            table,
+            "INSERT INTO g VALUES (1, 0, 0, 0)",
+            trigger,
+        ],
+    )
+    .await;
+    let beside = format!("UPDATE {db}_2.g SET v = 5");
+    let change = ["BEGIN", "UPDATE t SET v = 1 WHERE id = 1", &beside];
+    let row = async |c: &mut Conn| c.query_first("SELECT v, w, n FROM g").await.unwrap();
+    for _ in 0..2 {
+        run(&mut c, &change).await;
+        super::refused_commit(&mut c, async {}).await;
+        assert_eq!(row(&mut other).await, Some((0, 0, 0)));
+        run(&mut other, &["DROP TRIGGER counts", trigger]).await;
+    }
+    run(&mut c, &change).await;
+    let (_, gid) = super::refused_commit(&mut c, run(&mut other, &["UPDATE g SET w = 7"])).await;
+    run(&mut c, &[&format!("RESOLVE TRANSACTION '{gid}' UNDO")]).await;
+    crate::atomic::comes_to(&mut other, "SELECT v FROM g", 0).await;
+    assert_eq!(row(&mut other).await, Some((0, 7, 0)));
+}

@@ -386,14 +386,15 @@ impl UndoTable {
                 Fate::Untouched => Ok(Restore::Keep),
                 Fate::AsLeft => Ok(Restore::Before),
                 // The server set it with the later change, which stays.
-                Fate::Changed | Fate::ChangedFromNull
+                Fate::Changed | Fate::ChangedFromNull | Fate::ChangedBeside
                     if change == Change::Update && column.on_update.is_some() =>
                 {
                     Ok(Restore::Keep)
                 }
                 Fate::Changed if change == Change::Update && by_amount => Ok(Restore::Amount),
                 Fate::Changed | Fate::ChangedFromNull if overwrite => Ok(Restore::Before),
-                Fate::Changed | Fate::ChangedFromNull => {
+                Fate::ChangedBeside if overwrite => Ok(Restore::Keep),
+                Fate::Changed | Fate::ChangedFromNull | Fate::ChangedBeside => {
                     Err(format!("somebody else has changed {} since", column.name))
                 }
             }

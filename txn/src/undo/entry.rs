@@ -59,6 +59,8 @@ pub(super) enum Fate {
     Changed,
     /// The same, and there is no amount between the values: one of them is NULL, or triggers compute columns.
     ChangedFromNull,
+    /// Somebody else alone has changed it, and what triggers computed then may depend on the transaction.
+    ChangedBeside,
 }
 
 /// How a row stands now.
@@ -82,6 +84,7 @@ impl Standing {
             'l' => Some(Fate::AsLeft),
             'c' => Some(Fate::Changed),
             'n' => Some(Fate::ChangedFromNull),
+            'b' => Some(Fate::ChangedBeside),
             _ => None,
         };
         let columns = match columns {

@@ -150,6 +150,8 @@ pub(super) async fn remove(
 ) -> Result<Option<String>, ShardError> {
     drop_triggers(conn, table, &EVENTS).await?;
     if comment(conn, table).await?.is_none() {
+        // An earlier version leaves them.
+        drop_triggers(conn, table, &AROUND).await?;
         return Ok(None);
     }
     let images = undo_table(table);

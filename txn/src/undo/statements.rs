@@ -72,7 +72,7 @@ impl UndoTable {
                 // What a trigger has assigned since may follow from any column, the transaction's too: every
                 // later change of the row is in the way, and none is an amount.
                 Change::Update if self.is_assigned_by_updates() => format!(
-                    "IF({as_left}, IF({}, '=', 'l'), 'n')",
+                    "IF({}, IF({as_left}, '=', 'b'), IF({as_left}, 'l', 'n'))",
                     column::same(c, "old", "kept")
                 ),
                 Change::Update => format!(

@@ -94,7 +94,7 @@ async fn learn(
         };
         let ok = end.ok.as_ref();
         outcome.insert_id = ok.map(|ok| ok.last_insert_id).filter(|id| *id != 0);
-        if traits.into_variables && ok.is_some() {
+        if traits.into_variables && !traits.calc_found_rows && ok.is_some() {
             // Of what goes into variables a server counts nothing where it needs no table.
             outcome.found_rows = conn.found_rows().await?;
         }
