@@ -16,7 +16,8 @@ source "$(dirname "$0")/moving.sh"
 quietly quickstart --shards 2 --mysql-port $port --admin-port $admin --detach
 sql "CREATE DATABASE sbtest"
 for table in sbtest1 sbtest2; do sql "CREATE SHARDING RULE FOR sbtest.$table HASH (id)"; done
-oltp=(oltp_read_write --mysql-db=sbtest --table-size="$rows")
+# Ids of a sharded table have gaps, which the load would fill.
+oltp=(oltp_read_write --mysql-db=sbtest --table-size="$rows" --auto_inc=off)
 quietly "${sysbench[@]}" "${oltp[@]}" --tables=2 --threads=2 prepare
 
 # The load changes the values of the first table and keeps its ids; the second one stays as it is.

@@ -1,7 +1,7 @@
 //! Which pipeline a read takes, and when another one is opened.
 //!
 //! Their number is bounded by the connections that a pool gives to pipelines. Where a profile finds none
-//! left, the profile that has not been used for longest gives way, unless statements are on their way there.
+//! left, the profile that has not been used for longest gives way, unless it is in use.
 
 use super::Worker;
 use super::pipelines::Profiled;
@@ -13,6 +13,10 @@ use std::time::{Duration, Instant};
 
 /// Pause before the next try where a pipeline could not have a connection; statements run on leases.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// A profile keeps its pipelines for this long behind a request: more profiles than pipelines that take turns
+/// would close one for each statement. The others run on leases.
+const IN_USE: Duration = Duration::from_millis(100);
 
 /// What a read needs of its pipeline.
 struct Wanted<'a> {
@@ -139,7 +143,8 @@ impl Worker {
 /// The profile that was not used for longest gives its connections up, if one is quiet.
 fn give_way(all: &mut Vec<Profiled>) -> Option<()> {
     let quiet = all.iter().enumerate().filter(|(_, p)| p.is_quiet());
-    let (at, _) = quiet.min_by_key(|(_, p)| p.last_use())?;
+    let longest = quiet.min_by_key(|(_, p)| p.last_use());
+    let (at, _) = longest.filter(|(_, p)| p.last_use().is_none_or(|t| t.elapsed() > IN_USE))?;
     all.swap_remove(at).close();
     Some(())
 }

@@ -15,6 +15,9 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
+/// A connection that was given back within this time is taken to be wanted again.
+const IN_USE: Duration = Duration::from_millis(100);
+
 /// Somebody who waits for a connection.
 pub(super) struct Waiter {
     pub sender: oneshot::Sender<Lease>,
@@ -93,14 +96,24 @@ impl Slots {
         let at = exact.or_else(|| self.idle.iter().rposition(|c| profile.can_have(c)));
         let conn = at.map(|at| self.idle.swap_remove(at));
         if conn.is_none() && self.leased + self.pipelines + self.idle.len() >= self.max {
-            let oldest = (0..self.idle.len()).min_by_key(|i| self.idle[*i].idle_since);
-            oldest.map(|at| self.idle.swap_remove(at));
+            self.close_one();
         }
         match purpose {
             Purpose::Exclusive => self.leased += 1,
             Purpose::Pipeline => self.pipelines += 1,
         }
         conn
+    }
+
+    /// Makes room: the connection goes that was idle longest. Where more accounts than connections take
+    /// turns, that one is needed next, and the one that was given back last is not.
+    fn close_one(&mut self) {
+        let since = |i: &usize| self.idle[*i].idle_since;
+        let oldest = (0..self.idle.len()).min_by_key(since);
+        let unused = oldest.filter(|i| since(i).elapsed() > IN_USE);
+        if let Some(at) = unused.or_else(|| (0..self.idle.len()).max_by_key(since)) {
+            self.idle.swap_remove(at);
+        }
     }
 
     pub(super) fn enqueue(&mut self, purpose: Purpose, waiter: Waiter) {
