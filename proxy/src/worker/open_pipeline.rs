@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 /// Pause before the next try where a pipeline could not have a connection; statements run on leases.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// A profile keeps its pipelines for this long behind a request: more profiles than pipelines that take turns
-/// would close one for each statement. The others run on leases.
+/// For this long behind a request a profile gives no way to one that cannot use its connection: with more
+/// accounts than pipelines, each statement would log in anew. These run on leases.
 const IN_USE: Duration = Duration::from_millis(100);
 
 /// What a read needs of its pipeline.
@@ -107,7 +107,7 @@ impl Worker {
             let existing = known.and_then(|at| all[at].pipes.first().cloned());
             // A second pipeline of a profile displaces nobody.
             return existing.or_else(|| {
-                give_way(all)?;
+                give_way(all, wanted.class)?;
                 self.open_pipeline(all, pool, wanted)
             });
         }
@@ -141,10 +141,11 @@ impl Worker {
 }
 
 /// The profile that was not used for longest gives its connections up, if one is quiet.
-fn give_way(all: &mut Vec<Profiled>) -> Option<()> {
+fn give_way(all: &mut Vec<Profiled>, to: ConnClass) -> Option<()> {
     let quiet = all.iter().enumerate().filter(|(_, p)| p.is_quiet());
     let longest = quiet.min_by_key(|(_, p)| p.last_use());
-    let (at, _) = longest.filter(|(_, p)| p.last_use().is_none_or(|t| t.elapsed() > IN_USE))?;
+    let is_unused = |p: &Profiled| p.last_use().is_none_or(|t| t.elapsed() > IN_USE);
+    let (at, _) = longest.filter(|(_, p)| p.profile.class == to || is_unused(p))?;
     all.swap_remove(at).close();
     Some(())
 }
