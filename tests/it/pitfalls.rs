@@ -259,6 +259,7 @@ async fn what_only_looks_like_a_key_set_to_itself_is_a_change_of_it() {
     for sql in [
         "UPDATE k LEFT JOIN k2 USING (id) SET id = k2.id",
         "UPDATE r SET `current_role` = current_role",
+        "UPDATE r SET r.current_role = current_role",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }

@@ -8,7 +8,7 @@ use crate::traits::Traits;
 use catalog::Placement;
 use catalog::SameName;
 use errors::{Obstacle, WriteError};
-use sqlparser::ast::{Assignment, AssignmentTarget, Delete, Expr, FromTable, Update};
+use sqlparser::ast::{Assignment, AssignmentTarget, Delete, Expr, FromTable, TableFactor, Update};
 
 /// The name of an assigned column.
 fn assigned(assignment: &Assignment) -> Option<String> {
@@ -19,7 +19,7 @@ fn assigned(assignment: &Assignment) -> Option<String> {
 }
 
 /// True for `id = id`, which mappers write when they set every column.
-fn changes_nothing(assignment: &Assignment) -> bool {
+fn changes_nothing(assignment: &Assignment, update: &Update) -> bool {
     let AssignmentTarget::ColumnName(name) = &assignment.target else {
         return false;
     };
@@ -30,16 +30,31 @@ fn changes_nothing(assignment: &Assignment) -> bool {
     };
     let target = parts(name).unwrap_or_default();
     // With fewer parts it may be another table's, under USING.
-    if target.len() != value.len() {
+    let is_alone = update.table.joins.is_empty()
+        && update.from.is_none()
+        && matches!(update.table.relation, TableFactor::Table { .. });
+    if target.len() != value.len() && !is_alone {
         return false;
     }
-    let mut pairs = target.iter().zip(value).rev();
-    let is_named = pairs.next().is_some_and(|(column, value)| {
+    let mut pairs = target.iter().rev().zip(value.iter().rev());
+    let is_named = pairs.next().is_some_and(|(column, name)| {
         // Without its quotes the name of a column can mean something else: DEFAULT, CURRENT_ROLE, @a.
-        let is_word = value.quote_style.is_none() && column.quote_style.is_some();
-        column.value.is_name(&value.value) && !is_word
+        let needs_quotes =
+            column.quote_style.is_some() || target.len() > 1 && may_be_word(&name.value);
+        let is_word = value.len() == 1 && name.quote_style.is_none() && needs_quotes;
+        column.value.is_name(&name.value) && !is_word
     });
     is_named && pairs.all(|(a, b)| a.value == b.value)
+}
+
+/// True for reserved words that are values: behind a dot they need no quotes to be a column.
+fn may_be_word(name: &str) -> bool {
+    const BEGINS: [&str; 3] = ["CURRENT_", "UTC_", "LOCALTIME"];
+    const WORDS: [&str; 7] = [
+        "DEFAULT", "IGNORE", "NULL", "TRUE", "FALSE", "SYSDATE", "ROWNUM",
+    ];
+    let name = name.to_ascii_uppercase();
+    BEGINS.iter().any(|b| name.starts_with(b)) || WORDS.contains(&&*name)
 }
 
 /// True for an UPDATE that may change a sharding key, so that rows may have to move.
@@ -51,13 +66,13 @@ pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
         let mut instances = a.instances.iter().filter(|i| i.depth == 0);
         instances.any(|i| i.sharding().is_some_and(|s| s.key_index(column).is_some()))
     };
-    let changes = u.assignments.iter().filter(|a| !changes_nothing(a));
+    let changes = u.assignments.iter().filter(|a| !changes_nothing(a, u));
     changes.filter_map(assigned).any(|c| is_key(&c))
 }
 
 /// Checks an UPDATE; notes what keeps it on one shard.
 pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
-    for assignment in u.assignments.iter().filter(|a| !changes_nothing(a)) {
+    for assignment in u.assignments.iter().filter(|a| !changes_nothing(a, u)) {
         let column = assigned(assignment).ok_or(WriteError::TupleAssignment)?;
         for i in a.sharded() {
             let Some(table) = a.instances[i].table() else {

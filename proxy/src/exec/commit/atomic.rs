@@ -121,9 +121,10 @@ async fn ask(
         true => BranchAnswer::Lost(ENDED.to_string()),
     };
     // While this proxy was held up, others may have completed the transaction and forgotten its decision:
-    // then home says "aborted" too. Branches that still wait are left to recovery, as theirs is kept.
+    // then home says "aborted" too, now or to whoever asks later. Branches that still wait are left to
+    // recovery, as theirs is kept.
     let may_be_forgotten = began.elapsed() > s.worker.shared.transactions.decisions_relied_on();
-    if answer == BranchAnswer::Aborted && may_be_forgotten {
+    if matches!(answer, BranchAnswer::Aborted | BranchAnswer::Lost(_)) && may_be_forgotten {
         let why = "its answer was lost, and the decision may be forgotten by now \
                    (transactions.decisions_kept_s); the other shards end as it did";
         let (shard, why) = (gid.home(), why.to_string());
