@@ -149,7 +149,8 @@ async fn any_later_change_is_in_the_way_where_a_trigger_computes_columns() {
         "CREATE TRIGGER multiplies BEFORE UPDATE ON t FOR EACH ROW SET NEW.product = NEW.a * NEW.b",
         "INSERT INTO t VALUES (1, 0, 0, 9)",
     ];
-    for other in ["UPDATE t SET b = 3", "UPDATE t SET a = a + 1"] {
+    // What others have written beside the transaction's columns stays.
+    for (other, b) in [("UPDATE t SET b = 3", 3), ("UPDATE t SET a = a + 1", 0)] {
         let mut twins = Twins::new(mariadb(), &setup).await;
         twins
             .transaction(&["SET @shardwright_relative = 1", "UPDATE t SET a = a + 2"])
@@ -164,7 +165,8 @@ async fn any_later_change_is_in_the_way_where_a_trigger_computes_columns() {
         driver::undo(&mut conn, gid, tables, Others::GiveWay)
             .await
             .unwrap();
-        twins.is_as_if_never().await;
+        let row = twins.kept.query_first("SELECT a, b, product FROM t").await;
+        assert_eq!(row.unwrap(), Some((0, b, 9)), "{other}");
         twins.end().await;
     }
 }
