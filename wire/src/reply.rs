@@ -84,8 +84,9 @@ pub struct ErrPacket {
     pub sqlstate: [u8; 5],
     /// Text for people.
     pub message: String,
-    /// Its bytes where they are not UTF-8: a server writes it in the client's character set.
-    sent: Option<Box<[u8]>>,
+    /// Its bytes where they are not UTF-8: a server writes it in the client's character set. Behind a thin
+    /// pointer, since every result on the way of a statement has room for an error.
+    sent: Option<Box<Box<[u8]>>>,
 }
 
 impl ErrPacket {
@@ -113,7 +114,7 @@ impl ErrPacket {
         Ok(Self {
             code,
             sqlstate,
-            sent: (message.as_bytes() != r.rest()).then(|| r.rest().into()),
+            sent: (message.as_bytes() != r.rest()).then(|| Box::new(r.rest().into())),
             message,
         })
     }
@@ -125,7 +126,7 @@ impl ErrPacket {
         out.push(b'#');
         out.extend_from_slice(&self.sqlstate);
         let unchanged = |sent: &&[u8]| String::from_utf8_lossy(sent) == self.message;
-        let sent = self.sent.as_deref().filter(unchanged);
+        let sent = self.sent.as_deref().map(|sent| &**sent).filter(unchanged);
         out.extend_from_slice(sent.unwrap_or(self.message.as_bytes()));
     }
 }
