@@ -10,6 +10,8 @@ use std::path::PathBuf;
 pub(crate) const QUICKSTART_DIR: &str = ".shardwright";
 /// Where shardctl looks unless --endpoint is given.
 pub(crate) const QUICKSTART_ADMIN_PORT: u16 = 8080;
+/// First port that is tried for a shard or node of a quickstart.
+pub(crate) const QUICKSTART_SERVER_PORTS_FROM: u16 = 3311;
 
 /// Sharded SQL behind one MySQL endpoint.
 #[derive(Debug, Parser)]
@@ -72,6 +74,10 @@ pub(crate) struct QuickstartArgs {
     /// Port for /healthz, /readyz and /metrics, on 127.0.0.1.
     #[arg(long, default_value_t = QUICKSTART_ADMIN_PORT)]
     pub(crate) admin_port: u16,
+    /// Shards and metadata nodes get the first free ports from this one on.
+    #[arg(long, value_name = "PORT", default_value_t = QUICKSTART_SERVER_PORTS_FROM,
+        conflicts_with = "add_shards", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) server_ports_from: u16,
     /// Return when everything is ready, and leave it running.
     #[arg(long)]
     pub(crate) detach: bool,

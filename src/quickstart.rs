@@ -191,6 +191,8 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
     let runtime = role::proxy::runtime()?;
     let token_file = dir.join("token");
     token::read_or_make(&token_file)?;
+    let first = args.server_ports_from.to_string();
+    std::fs::write(dir.join(servers::PORTS_FROM_FILE), first).map_err(|e| e.to_string())?;
     let nodes = start_nodes(args, dir, &token_file)?;
     let servers = servers::start(dir, args.shards, &args.shard_option, say)?;
     let port = args.admin_port.to_string();

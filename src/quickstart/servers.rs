@@ -1,14 +1,17 @@
 //! Private MariaDB servers: own data folders, loopback only, ended with us.
 
 use super::time_zones;
+use crate::cli::QUICKSTART_SERVER_PORTS_FROM;
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// First port that is tried for a shard.
-const FIRST_PORT: u16 = 3311;
+/// Has the first port that is tried for a shard, also for those that are added later.
+pub(super) const PORTS_FROM_FILE: &str = "server_ports_from";
+/// Ports that are tried from there on.
+const PORTS: usize = 1000;
 /// How long a server may take to answer.
 const START_TIME: Duration = Duration::from_secs(60);
 /// Ports that are tried for one server.
@@ -196,9 +199,7 @@ fn start_one(
     let home = dir.join("shards").join(&name);
     let data = home.join("data");
     let port_file = home.join("port");
-    let saved = std::fs::read_to_string(&port_file)
-        .ok()
-        .and_then(|p| p.trim().parse().ok());
+    let saved = port_in(&port_file);
     if let (Some(_), Some(port)) = (pid_of(&home), saved) {
         say(&format!("shard {name} is running on port {port}"));
         return Ok((Server { name, port }, None));
@@ -311,18 +312,17 @@ pub(crate) fn free_port(dir: &Path) -> Result<u16, String> {
     let taken: Vec<u16> = shard_dirs(dir)
         .into_iter()
         .chain(nodes)
-        .filter_map(|d| {
-            std::fs::read_to_string(d.join("port"))
-                .ok()?
-                .trim()
-                .parse()
-                .ok()
-        })
+        .filter_map(|d| port_in(&d.join("port")))
         .collect();
-    let mut ports = (FIRST_PORT..FIRST_PORT + 1000).filter(|p| !taken.contains(p));
+    let first = port_in(&dir.join(PORTS_FROM_FILE)).unwrap_or(QUICKSTART_SERVER_PORTS_FROM);
+    let mut ports = (first..=u16::MAX).take(PORTS);
     ports
-        .find(|p| is_free(*p))
-        .ok_or_else(|| "no free port for a shard".to_string())
+        .find(|p| !taken.contains(p) && is_free(*p))
+        .ok_or_else(|| format!("no port is free from {first} on: try another --server-ports-from"))
+}
+
+fn port_in(file: &Path) -> Option<u16> {
+    std::fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
 /// Waits until the server itself answers; false if it ended because its port was taken.

@@ -3,8 +3,6 @@
 //!
 //! More rounds: SHARDWRIGHT_ATOMIC_ROUNDS=100. Histories for Elle: SHARDWRIGHT_HISTORIES=folder.
 
-#![allow(clippy::await_holding_lock)] // each test has a thread of its own to wait on
-
 mod appends;
 pub mod bed;
 mod edn;

@@ -1,9 +1,10 @@
 //! What people tried who wanted to reach more than their rights allow, by way of the accounts and connections
 //! that the proxies have on the shards.
 
-use crate::cluster::{connect, connect_as, database, error_of, free_port, shared};
+use crate::cluster::{connect, connect_as, database, error_of, shared};
 use crate::configured::verifiers;
 use crate::folder::Folder;
+use crate::ports::free_port;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 

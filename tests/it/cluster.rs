@@ -1,10 +1,10 @@
 //! Servers for the tests: one quickstart of two shards for all, and one plain server to compare with.
 
 use crate::folder::Folder;
+use crate::ports::{free_block, free_port};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,34 +23,19 @@ pub struct Cluster {
     child: std::sync::Mutex<Child>,
 }
 
-/// One cluster starts at a time, so that none takes a port that another is about to bind. A test that
-/// kills a server holds it too until the server is back, or a new cluster takes the server's port.
-pub static STARTING: std::sync::Mutex<()> = std::sync::Mutex::new(());
-
-/// A port that nobody listens on.
-pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port()
-}
-
 impl Cluster {
     /// Starts one in a folder of its own.
     pub fn start(name: &str, shards: u16, more: &[&str]) -> Cluster {
-        let _one_at_a_time = STARTING.lock().unwrap_or_else(|e| e.into_inner());
-        Self::start_alone(Folder::new(name), shards, more)
+        Self::start_in(Folder::new(name), shards, more)
     }
 
-    /// Ends it and starts it again over the same data; nobody takes its ports in between.
+    /// Ends it and starts it again over the same data.
     pub fn restart(self, shards: u16, more: &[&str]) -> Cluster {
-        let _one_at_a_time = STARTING.lock().unwrap_or_else(|e| e.into_inner());
-        Self::start_alone(self.end(), shards, more)
+        Self::start_in(self.end(), shards, more)
     }
 
     #[allow(clippy::zombie_processes)] // waited for in stop(), or ended with the test process
-    fn start_alone(dir: Folder, shards: u16, more: &[&str]) -> Cluster {
+    fn start_in(dir: Folder, shards: u16, more: &[&str]) -> Cluster {
         let (port, admin) = (free_port(), free_port());
         let mut child = Command::new(crate::binaries::SHARDWRIGHT)
             .args(["quickstart", "--until-stdin-closes", "--no-demo"])
@@ -66,6 +51,7 @@ impl Cluster {
                 "--admin-port",
                 &admin.to_string(),
             ])
+            .args(["--server-ports-from", &free_block().to_string()])
             // Many servers run at once: none needs the room of a production server.
             .args(["--shard-option", "innodb-log-file-size=16M"])
             .args(more)
@@ -103,11 +89,10 @@ impl Cluster {
 
     /// Kills it, and starts it again at once, before anybody has noticed that it is gone.
     pub fn kill_and_start(self, shards: u16) -> Cluster {
-        let _one_at_a_time = STARTING.lock().unwrap_or_else(|e| e.into_inner());
         let Cluster { dir, child, .. } = self;
         let mut child = child.into_inner().unwrap();
         child.kill().unwrap();
-        let again = Self::start_alone(dir, shards, &[]);
+        let again = Self::start_in(dir, shards, &[]);
         child.wait().unwrap();
         again
     }

@@ -1,7 +1,8 @@
 //! A proxy from a configuration file, over servers that run already.
 
-use crate::cluster::{Cluster, free_port};
+use crate::cluster::Cluster;
 use crate::folder::Folder;
+use crate::ports::free_port;
 use std::fmt::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command};

@@ -1,6 +1,5 @@
 //! Deadlocks over several shards and proxies: one transaction of each gives way, soon and as a whole, and
 //! nobody else; waits that end by themselves are left alone.
-#![allow(clippy::await_holding_lock)] // each test has a thread of its own to wait on
 
 use crate::cluster::{connect, connect_as, error_of};
 use crate::configured::Configured;

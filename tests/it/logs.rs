@@ -1,7 +1,7 @@
 //! The log of a role: colours on terminals alone, text or JSON.
 
-use crate::cluster::free_port;
 use crate::folder::Folder;
+use crate::ports::free_port;
 use serde_json::Value;
 use std::io::Read;
 use std::process::{Command, Stdio};

@@ -4,10 +4,11 @@
 //!
 //! More rounds: SHARDWRIGHT_LOSSY_ROUNDS=2000.
 
-use crate::cluster::{connect, connect_as, free_port, shared};
+use crate::cluster::{connect, connect_as, shared};
 use crate::configured::{Configured, Server, servers_of};
 use crate::logins::{PASSWORD, users};
 use crate::pipelines::counter;
+use crate::ports::free_port;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::sync::Arc;

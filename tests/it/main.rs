@@ -56,6 +56,7 @@ mod pages;
 mod peers;
 mod pipelines;
 mod pitfalls;
+mod ports;
 mod prefixes;
 mod prepared;
 mod protocol;

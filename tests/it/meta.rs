@@ -1,7 +1,6 @@
 //! A cluster with metadata nodes of its own: they are killed under load, all at once, and nobody notices.
-#![allow(clippy::await_holding_lock)] // each test has a thread of its own to wait on
 
-use crate::cluster::{Cluster, STARTING, connect, error_of};
+use crate::cluster::{Cluster, connect, error_of};
 use crate::folder::Folder;
 use mysql_async::prelude::Queryable;
 use std::process::Command;
@@ -59,7 +58,6 @@ async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
     let tasks: Vec<_> = (0..2)
         .map(|_| tokio::spawn(load(cluster.port, stop.clone(), done.clone())))
         .collect();
-    let keep_their_ports = STARTING.lock().unwrap_or_else(|e| e.into_inner());
     for (round, node) in [1, 2, 3, 1].into_iter().enumerate() {
         let killed = pid(&cluster, node);
         if round == 2 {
@@ -83,7 +81,6 @@ async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
         }
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
-    drop(keep_their_ports);
     // All at once: statements go on, a change of structure waits and then works or says why not.
     let before = done.load(Ordering::Relaxed);
     let pids = [1, 2, 3].map(|n| pid(&cluster, n));
@@ -218,7 +215,7 @@ async fn a_proxy_that_knows_more_than_the_service_does_not_start() {
     let cache = before.dir.join("meta/catalog.cache");
     let node = std::fs::read_to_string(after.dir.join("meta/n1/port")).unwrap();
     std::fs::copy(cache, own.join("catalog.cache")).unwrap();
-    let (port, admin) = (crate::cluster::free_port(), crate::cluster::free_port());
+    let (port, admin) = (crate::ports::free_port(), crate::ports::free_port());
     let config = format!(
         "[proxy]\nlisten = \"127.0.0.1:{port}\"\n[admin]\nlisten = \"127.0.0.1:{admin}\"\n\
          [meta]\nendpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\n\
@@ -260,7 +257,7 @@ fn a_service_is_founded_from_outside() {
     std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     let start = |id: u16| {
-        let at = format!("127.0.0.1:{}", crate::cluster::free_port());
+        let at = format!("127.0.0.1:{}", crate::ports::free_port());
         let child = Command::new(crate::binaries::SHARDWRIGHT)
             .args(["meta", "--id", &id.to_string(), "--listen", &at, "--dir"])
             .arg(dir.join(id.to_string()))

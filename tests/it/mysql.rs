@@ -4,10 +4,11 @@
 
 mod recovery;
 
-use crate::cluster::{connect, connect_as, free_port};
+use crate::cluster::{connect, connect_as};
 use crate::compare::{self, Pair};
 use crate::configured::{Configured, Server};
 use crate::logins::{PASSWORD, users};
+use crate::ports::free_port;
 use mysql_async::prelude::Queryable;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,5 +1,4 @@
 //! Several proxies of one metadata service answer for each other: who is connected, and KILL.
-#![allow(clippy::await_holding_lock)] // each test has a thread of its own to wait on
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::configured::{Configured, servers_of, verifiers};

@@ -2,10 +2,11 @@
 //! the pages to those who have the token.
 
 use crate::admin::{cookie_of, form, form_secret, get, http};
-use crate::cluster::{connect_as, free_port, shared, try_connect};
+use crate::cluster::{connect_as, shared, try_connect};
 use crate::configured::{Configured, servers_of};
 use crate::folder::{Folder, secret_file};
 use crate::logins::PASSWORD;
+use crate::ports::free_port;
 use crate::protocol::{Raw, TRACEPARENT};
 use crate::shardctl::{fine, refused};
 use base64::Engine;

@@ -2,7 +2,7 @@
 
 use super::line::{Act, Trap, Traps};
 use super::{ON_ITS_WAY, SETTLED};
-use crate::cluster::{Cluster, STARTING, connect_as, try_connect};
+use crate::cluster::{Cluster, connect_as, try_connect};
 use crate::configured::{Configured, servers_of, verifiers};
 use crate::failures::Victim;
 use crate::folder::Folder;
@@ -10,7 +10,6 @@ use crate::shardctl::json;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::collections::BTreeSet;
-use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 /// Settings of a proxy that recovers without much patience.
@@ -100,14 +99,6 @@ impl Bed {
         }
     }
 
-    /// Arms traps. While the guard lives, nobody takes the port of a server that they kill.
-    pub fn arm<const N: usize>(&self, traps: [Trap; N]) -> Option<MutexGuard<'static, ()>> {
-        let kills_server = traps.iter().any(|t| t.act.kills_server());
-        let guard = kills_server.then(|| STARTING.lock().unwrap_or_else(|e| e.into_inner()));
-        self.traps.arm(traps);
-        guard
-    }
-
     /// Runs statements at the cluster's own proxy, which may still follow the shards to their addresses.
     pub async fn set_up(&self, statements: &[String]) {
         let mut c = crate::cluster::connect(self.cluster.port).await;
@@ -178,14 +169,13 @@ impl Bed {
         clients: impl Iterator<Item = impl Future<Output = T> + Send + 'static>,
     ) -> Vec<T> {
         let (what, act) = (format!("{trap:?}"), trap.act);
-        let keeps_ports = self.arm([trap]);
+        self.traps.arm([trap]);
         let clients: Vec<_> = clients.map(tokio::spawn).collect();
         // One that never springs tests nothing.
         assert!(self.traps.sprung(SETTLED).await, "{what} did not spring");
         if act.kills_server() {
             self.start_dead_servers().await;
         }
-        drop(keeps_ports);
         let mut results = Vec::new();
         for client in clients {
             results.push(client.await.unwrap());

@@ -80,7 +80,7 @@ impl Bed {
         }
         let what = format!("{traps:?}");
         let kills_server = traps.iter().any(|t| t.act.kills_server());
-        let _keeps_ports = self.arm(traps);
+        self.traps.arm(traps);
         let clients = (0..).zip(conns).map(|(n, c)| {
             let first = self.tx + n * 1_000;
             tokio::spawn(client(c, self.keys.clone(), first))

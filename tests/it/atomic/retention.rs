@@ -91,9 +91,6 @@ async fn decisions_go_when_no_branch_needs_them() {
 impl Bed {
     /// The second shard dies with a prepared branch, and is away for a while.
     async fn lose_second_shard(&mut self, branch: Conn, time: Duration) {
-        let _keeps_ports = crate::cluster::STARTING
-            .lock()
-            .unwrap_or_else(|e| e.into_inner());
         self.cluster.kill_shard("s2");
         drop(branch);
         tokio::time::sleep(time).await;
