@@ -198,9 +198,11 @@ impl OwnAccounts {
         Ok(())
     }
 
-    /// Forgets sets of rights that no user has had for a while.
+    /// Forgets sets of rights that no user has had for a while, and those for reading a database that is gone.
     fn retire(&self, catalog: &Catalog) {
-        let sets: HashSet<RightsSet> = catalog.users.values().map(RightsSet::of).collect();
+        let of_users = catalog.users.values().map(RightsSet::of);
+        let of_readers = catalog.databases.keys().map(|d| RightsSet::reading(d));
+        let sets: HashSet<RightsSet> = of_users.chain(of_readers).collect();
         let everything = RightsSet::everything();
         let is_used = |set: &RightsSet| *set == everything || sets.contains(set);
         self.book.retire(RETIRE_AFTER, is_used);

@@ -21,6 +21,7 @@ mod moving;
 mod plans;
 mod published_pools;
 mod questions;
+mod readers;
 mod registry;
 mod server;
 mod session;

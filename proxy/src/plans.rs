@@ -2,6 +2,7 @@
 
 use crate::eligibility::Eligibility;
 use crate::moving::{Moving, MovingTables};
+use crate::readers::Readers;
 use catalog::TableName;
 use router::args::text_keys::TextKeys;
 use router::stored_function::StoredCalls;
@@ -12,7 +13,7 @@ use sql::digest::digest_text;
 use sql::statement::has_no_condition;
 use sql::{Lexed, Statement};
 use stats::Digest;
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
 /// Tables that a statement may change.
@@ -89,6 +90,8 @@ pub(crate) struct CachedPlan {
     pub offset: Option<Offset>,
     /// Whether it may be pipelined.
     pub eligibility: Eligibility,
+    /// Who else reads the one database that it needs a right in, if it is such a read.
+    pub readers: OnceCell<Option<Rc<Readers>>>,
     /// Its rows turned out to have values that are not merged exactly: they are copied.
     pub is_unfit_to_merge: Cell<bool>,
 }
@@ -131,6 +134,7 @@ impl CachedPlan {
             reads,
             offset,
             eligibility: Eligibility::new(reads.unique),
+            readers: OnceCell::new(),
             is_unfit_to_merge: Cell::new(false),
         })
     }

@@ -20,6 +20,7 @@ use self::texts::{Assigned, Texts};
 use crate::ids::IdBlocks;
 use crate::moving::MovingTables;
 use crate::plans::CachedPlan;
+use crate::readers::ReadersByDatabase;
 use crate::shared::Shared;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
@@ -53,6 +54,7 @@ pub(crate) struct Worker {
     /// The version of the shards' accounts and addresses that the pools are for.
     pools_of: Cell<u64>,
     pipelines: Pipelines,
+    pub readers: ReadersByDatabase,
     pub user_shares: user_shares::UserShares,
     /// How its thread is scheduled.
     pub batching: batching::Batching,
@@ -105,6 +107,7 @@ impl Worker {
             lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
             pools_of: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
+            readers: ReadersByDatabase::default(),
             user_shares: user_shares::UserShares::new(shared.pool.connections_per_user_percent),
             batching: batching::Batching::new(shared.config.batch_from_statements),
             plans: RefCell::new(PlanCache::new(plan_bytes)),
@@ -155,6 +158,7 @@ impl Worker {
     pub(crate) fn set_catalog(&self, catalog: Arc<Catalog>) {
         if catalog.epoch > self.catalog.borrow().epoch {
             self.drop_moved_instances(&catalog);
+            self.readers.forget_dropped(&catalog);
             let traffic = TrafficRules::new(&catalog, &self.shared.traffic);
             *self.traffic.borrow_mut() = traffic;
             let before = self.epoch();

@@ -100,6 +100,14 @@ impl RequiredPrivileges {
         })
     }
 
+    /// The database, if the right to read one is all that is needed.
+    pub fn only_reading(&self) -> Option<&str> {
+        match &self.0[..] {
+            [Privilege::In(Right::Read, database)] => Some(database),
+            _ => None,
+        }
+    }
+
     /// What a change of structure needs if its tables turn out to be temporary ones.
     pub fn of_temporary_tables(&self) -> Self {
         let lesser = |need: &Privilege| match need {

@@ -210,8 +210,7 @@ const HIDDEN: &str = "the proxy's account";
 /// Takes the proxy's own account out of a server's refusal: clients know themselves by another name. True if
 /// there was one.
 pub fn hide(err: &mut ErrPacket) -> bool {
-    let denials = [1044, 1045, 1142, 1143, 1227, 1370];
-    if !denials.contains(&err.code) {
+    if !is_denial(err) {
         return false;
     }
     let quoted = format!("'{PREFIX}");
@@ -232,6 +231,11 @@ pub fn hide(err: &mut ErrPacket) -> bool {
     };
     err.message.replace_range(start..=start + end, HIDDEN);
     true
+}
+
+/// True if a server says that the account lacks a right.
+pub fn is_denial(err: &ErrPacket) -> bool {
+    [1044, 1045, 1142, 1143, 1227, 1370].contains(&err.code)
 }
 
 /// Puts the client's name where [`hide`] took the account's out.

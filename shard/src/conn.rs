@@ -13,7 +13,7 @@ pub use class::ConnClass;
 use crate::calls::{CallClock, ShardCalls};
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
-use crate::login::{LoggedIn, Login};
+use crate::login::{Challenge, LoggedIn, Login};
 use crate::net::NetStream;
 use crate::prepared::PreparedStatements;
 use crate::scratch::with_scratch;
@@ -43,6 +43,8 @@ pub struct ServerConn {
     pub thread_id: u32,
     /// The server's version.
     pub version: Arc<str>,
+    capabilities: u64,
+    challenge: Challenge,
     /// Its class.
     pub class: ConnClass,
     /// Settings that it has now.
@@ -129,6 +131,36 @@ impl ServerConn {
         Ok(conn)
     }
 
+    /// The same stream as a fresh connection of the login's account: no TCP or TLS handshake, and no new
+    /// thread on the server.
+    pub(crate) async fn for_account(
+        self,
+        login: &Login,
+        fresh: Rc<Settings>,
+        prepared_max: usize,
+    ) -> Result<Self, ShardError> {
+        let earlier = LoggedIn {
+            stream: self.stream,
+            thread_id: self.thread_id,
+            version: self.version.to_string(),
+            capabilities: self.capabilities,
+            names_all_changes: self.names_all_changes,
+            challenge: self.challenge,
+        };
+        let class = ConnClass {
+            account: login.account,
+            ..self.class
+        };
+        let l = login.take_over(earlier).await?;
+        Ok(Self {
+            // An option of the connection, which a login leaves as it is.
+            multi_statements: self.multi_statements,
+            timeouts: self.timeouts,
+            has_roles: self.has_roles,
+            ..Self::of(self.shard, l, class, fresh, prepared_max)
+        })
+    }
+
     /// Over a stream that is logged in.
     fn of(
         shard: Arc<str>,
@@ -142,6 +174,8 @@ impl ServerConn {
             stream: l.stream,
             thread_id: l.thread_id,
             version: l.version.into(),
+            capabilities: l.capabilities,
+            challenge: l.challenge,
             class,
             settings: fresh,
             database: None,

@@ -15,7 +15,7 @@ use std::task::Poll;
 use tokio::net::TcpStream;
 use wire::auth::{native_scramble, rsa_encrypt_password, sha2_scramble};
 use wire::caps::*;
-use wire::command::query;
+use wire::command::{change_user, query};
 use wire::handshake::*;
 use wire::packet::{Front, front, put_packet};
 use wire::reply::ErrPacket;
@@ -86,6 +86,15 @@ pub struct LoggedIn {
     pub capabilities: u64,
     /// It names every variable that changes.
     pub names_all_changes: bool,
+    /// What the server asked last.
+    pub(crate) challenge: Challenge,
+}
+
+/// What a password is proved against; another login on the same connection begins with it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Challenge {
+    plugin: String,
+    nonce: Vec<u8>,
 }
 
 impl Login {
@@ -138,8 +147,20 @@ impl Login {
 
     /// Connects and logs in.
     pub async fn connect(&self, class: ConnClass) -> Result<LoggedIn, ShardError> {
+        self.in_time(self.named()?.connect_now(class)).await
+    }
+
+    /// Logs in on a stream that another account has had. The server forgets that one's session.
+    pub(crate) async fn take_over(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
+        self.in_time(self.named()?.take_over_now(earlier)).await
+    }
+
+    async fn in_time(
+        &self,
+        login: impl Future<Output = Result<LoggedIn, ShardError>>,
+    ) -> Result<LoggedIn, ShardError> {
         let limit = self.timeouts.connect;
-        match tokio::time::timeout(limit, self.named()?.connect_now(class)).await {
+        match tokio::time::timeout(limit, login).await {
             Ok(result) => result,
             Err(_) => Err(self.unreachable(format_args!(
                 "no answer within {} ms (pool.connect_timeout_ms)",
@@ -170,7 +191,7 @@ impl Login {
         if self.tls.is_some() {
             self.start_tls(&mut wire, capabilities).await?;
         }
-        self.respond(&mut wire, &greeting, capabilities).await?;
+        let challenge = self.respond(&mut wire, &greeting, capabilities).await?;
         let names_all_changes = self
             .begin_session(&mut wire, &greeting.version, capabilities)
             .await?;
@@ -180,6 +201,29 @@ impl Login {
             thread_id: greeting.connection_id,
             version: greeting.version,
             capabilities,
+            challenge,
+        })
+    }
+
+    async fn take_over_now(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
+        let mut wire = Wire {
+            stream: earlier.stream,
+            inbuf: Vec::new(),
+            seq: 1,
+        };
+        let Challenge { plugin, nonce } = &earlier.challenge;
+        let (mut out, auth) = (Vec::new(), self.scramble(plugin, nonce));
+        change_user::put(&mut out, &self.user, &auth, COLLATION, plugin);
+        wire.send(self, &out).await?;
+        let challenge = self.prove(&mut wire, earlier.challenge).await?;
+        let names_all_changes = self
+            .begin_session(&mut wire, &earlier.version, earlier.capabilities)
+            .await?;
+        Ok(LoggedIn {
+            stream: wire.stream,
+            names_all_changes,
+            challenge,
+            ..earlier
         })
     }
 
@@ -211,12 +255,12 @@ impl Login {
         wire: &mut Wire,
         greeting: &Greeting,
         capabilities: u64,
-    ) -> Result<(), ShardError> {
+    ) -> Result<Challenge, ShardError> {
         let mut plugin = greeting.plugin.clone();
         if plugin != CACHING_SHA2 {
             plugin = NATIVE.to_string();
         }
-        let mut nonce = greeting.nonce.to_vec();
+        let nonce = greeting.nonce.to_vec();
         let response = HandshakeResponse {
             capabilities,
             max_packet: 1 << 30,
@@ -230,10 +274,19 @@ impl Login {
         let mut out = Vec::new();
         response.encode(&mut out);
         wire.write(self, &out).await?;
+        self.prove(wire, Challenge { plugin, nonce }).await
+    }
+
+    /// Answers what the server asks behind the first packet of a login, until it is content.
+    async fn prove(&self, wire: &mut Wire, first: Challenge) -> Result<Challenge, ShardError> {
+        let Challenge {
+            mut plugin,
+            mut nonce,
+        } = first;
         loop {
             let packet = wire.read(self).await?;
             match packet.first() {
-                Some(0x00) => return Ok(()),
+                Some(0x00) => return Ok(Challenge { plugin, nonce }),
                 Some(0xff) => {
                     let err = ErrPacket::decode(&packet).map_err(|e| self.unreachable(e))?;
                     return Err(self.refused(&err));

@@ -197,15 +197,35 @@ impl ShardPool {
         };
         // From here on the slot is ours: the lease gives it back if we fail or are dropped.
         if !lease.has_live(profile) {
-            let (fresh, prepared_max) = (self.fresh.clone(), self.limits.prepared_max);
-            let login = self.login.with_account(profile.class.account);
             // Boxed: a statement that finds one ready must not carry what a login needs.
-            let conn = ServerConn::connect(&login, profile.class, fresh, prepared_max);
-            let mut conn = Box::pin(conn).await.map_err(|e| self.down().unwrap_or(e))?;
+            let conn = Box::pin(self.log_in(profile.class, lease.take_conn())).await;
+            let mut conn = conn.map_err(|e| self.down().unwrap_or(e))?;
             conn.watch(self.health.clone());
             lease.put_conn(Box::new(conn));
         }
         Ok(lease)
+    }
+
+    /// A fresh connection, over the stream of the one that makes room for it if that can be.
+    async fn log_in(
+        &self,
+        class: ConnClass,
+        earlier: Option<Box<ServerConn>>,
+    ) -> Result<ServerConn, ShardError> {
+        let (fresh, prepared_max) = (self.fresh.clone(), self.limits.prepared_max);
+        let (account, started) = (class.account, Instant::now());
+        let login = self.login.with_account(account);
+        let fits = |c: &ServerConn| class == ConnClass { account, ..c.class } && !c.is_stale();
+        if let Some(earlier) = earlier.filter(|c| fits(c)) {
+            let moved = earlier
+                .for_account(&login, fresh.clone(), prepared_max)
+                .await;
+            // A server that was silent is not waited for twice.
+            if moved.is_ok() || started.elapsed() >= login.timeouts.connect {
+                return moved;
+            }
+        }
+        ServerConn::connect(&login, class, fresh, prepared_max).await
     }
 
     async fn wait(

@@ -43,6 +43,7 @@ mod locks;
 mod logins;
 mod logs;
 mod lossy;
+mod many_users;
 mod merge;
 mod meta;
 mod misread;

@@ -123,6 +123,20 @@ async fn mysql_shards_answer_like_one_mysql_server() {
     a_shard_of_another_kind_is_not_used(&servers[2]).await;
 }
 
+#[tokio::test]
+async fn mysql_connections_go_from_account_to_account() {
+    let dir = crate::folder::Folder::new("mysql-accounts");
+    let server = MySql::start(&dir, &[]).await;
+    let small_pool = [
+        ("SHARDWRIGHT_PROXY__WORKERS", "1"),
+        ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "4"),
+    ];
+    let proxy = Configured::start_set("mysql-turns", &[shard(&server)], &users(), &small_pool);
+    let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let mut sessions = crate::many_users::users(&mut root, proxy.port).await;
+    crate::many_users::writes_take_turns(&mut sessions, &mut connect(server.port).await).await;
+}
+
 /// What one MySQL server answers, several shards answer together.
 #[tokio::test]
 async fn mysql_shards_answer_together() {

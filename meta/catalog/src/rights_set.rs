@@ -19,6 +19,14 @@ impl RightsSet {
         }
     }
 
+    /// The right to read one database.
+    pub fn reading(database: &str) -> Self {
+        Self {
+            everywhere: Rights::default(),
+            databases: BTreeMap::from([(database.to_string(), Rights::of(&[Right::Read]))]),
+        }
+    }
+
     /// What a user may do.
     pub fn of(user: &User) -> Self {
         let on = |name: &str| {

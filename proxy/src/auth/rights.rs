@@ -61,6 +61,12 @@ impl ClientState {
         })
     }
 
+    /// True if the user may read a database.
+    pub(crate) fn may_read(&self, catalog: &Catalog, database: &str) -> bool {
+        let may = |user: &catalog::User| user.may(Right::Read, database);
+        !self.user.is_of_cluster() || catalog.users.get(&self.user.name).is_some_and(may)
+    }
+
     /// Refuses a database in which the user has no right at all.
     pub(crate) fn authorize_entry(&self, catalog: &Catalog, database: &str) -> Result<(), Stop> {
         match self.of_cluster(catalog)? {

@@ -11,10 +11,11 @@ use crate::session::{Outcome, Session, Stop};
 use catalog::ShardId;
 use errors::{AvailabilityError, SessionError};
 use router::{Access, Forward};
+use shard::account::AccountId;
 use shard::net::Peek;
 use shard::pipeline::{SlotEnd, SlotNews};
 use shard::prepared::ONCE;
-use shard::{Pipeline, ShardError};
+use shard::{ConnClass, Pipeline, ShardError};
 use smallvec::smallvec;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -22,6 +23,7 @@ use std::task::Poll;
 use wire::command::execute::Execution;
 use wire::command::{prepare, query};
 use wire::framer::Expect;
+use wire::reply::ErrPacket;
 
 /// The pipelined connection that a statement may use, if it may.
 pub(super) fn pipeline(
@@ -46,11 +48,33 @@ pub(super) fn pipeline(
         return None;
     }
     let (class, settings) = (s.client.class, &s.client.settings.plain);
-    let (database, needs) = (s.client.database.on_servers(), run.plan.reads);
+    let of = |account, database| {
+        let class = ConnClass { account, ..class };
+        let needs = run.plan.reads;
+        s.worker.pipeline(shard, class, settings, database, needs)
+    };
     // Opened at the first statement that may ever need it, before a rush of others.
-    let pipe = s.worker.pipeline(shard, class, settings, database, needs)?;
+    let pipe = of_all_readers(s, run)
+        .and_then(|(account, database)| of(account, Some(database)))
+        .or_else(|| of(class.account, s.client.database.on_servers()))?;
     let eligible = run.plan.eligibility.may_pipeline(pipe.fastest_alone_us());
     eligible.then_some(pipe)
+}
+
+/// The account that all readers of a database share, and that database, if the statement needs no more.
+fn of_all_readers<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
+    let plan = run.plan;
+    let readers = plan.readers.get_or_init(|| {
+        let is_plain = !plan.reads.all_settings;
+        let database = plan.privileges.only_reading().filter(|_| is_plain)?;
+        s.worker.readers.of(run.catalog, database)
+    });
+    let readers = readers.as_deref()?;
+    let account = readers.account(s.client.class.account, &s.worker.shared.directory.accounts)?;
+    let database = &readers.database;
+    let is_there = !plan.reads.database || s.client.database.on_servers() == Some(database);
+    // Asked again, whatever was read in the text: the account must have no right that the user has not.
+    (is_there && s.client.may_read(run.catalog, database)).then_some((account, database))
 }
 
 /// Runs the statement on it; `None` if it must run on a connection of its own.
@@ -123,6 +147,11 @@ async fn request(
             news => news?,
         };
         match news {
+            // The pipeline's account may have fewer rights than the user's own, which has the last word.
+            SlotNews::Done(end) if end.failed && !in_parts && is_denied(s) => {
+                s.slot.bytes.borrow_mut().clear();
+                return Ok(None);
+            }
             SlotNews::Done(end) => {
                 let (took, fastest) = (end.service_us, pipe.fastest_us());
                 let learned = &plan.eligibility;
@@ -153,6 +182,18 @@ async fn request(
     }
 }
 
+/// The error in the session's slot, if nothing came before it.
+fn first_error(s: &Session) -> Option<ErrPacket> {
+    let bytes = s.slot.bytes.borrow();
+    let (_, payload, _) = wire::packet::split_packet(&bytes).ok()?;
+    let is_error = payload.first() == Some(&0xff);
+    is_error.then(|| ErrPacket::decode(payload).ok())?
+}
+
+fn is_denied(s: &Session) -> bool {
+    first_error(s).is_some_and(|err| shard::account::is_denial(&err))
+}
+
 fn take_slot_bytes(s: &mut Session) {
     let mut bytes = s.slot.bytes.borrow_mut();
     s.io.put_raw(&bytes);
@@ -177,23 +218,10 @@ fn learned(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcom
         ..Default::default()
     };
     if end.failed {
-        let bytes = s.slot.bytes.borrow();
-        let err = wire::packet::split_packet(&bytes).ok();
-        let err = err.and_then(|(_, p, _)| wire::reply::ErrPacket::decode(p).ok());
-        match err.filter(|_| bytes.get(4) == Some(&0xff)) {
+        match first_error(s) {
             Some(err) => outcome.error = Some(Box::new(err)),
             None => outcome.conditions = Conditions::Unfetched(1),
         }
-    }
-    if let Some(err) = &mut outcome.error
-        && shard::account::hide(err)
-    {
-        shard::account::show_client(err, &s.client.user.name);
-        let seq = s.slot.bytes.borrow().get(3).copied();
-        s.io.seq = seq.unwrap_or(s.io.seq);
-        s.io.put_err(err);
-        s.slot.bytes.borrow_mut().clear();
-        return outcome;
     }
     take_slot_bytes(s);
     outcome

@@ -92,6 +92,11 @@ impl AccountBook {
         matches!(tokio::time::timeout(within, done).await, Ok(Ok(_)))
     }
 
+    /// True if it has been.
+    pub fn is_made(&self, id: AccountId) -> bool {
+        id < AccountId::of_set(*self.made.borrow())
+    }
+
     /// The first so many sets have their accounts wherever a shard could be reached.
     pub fn note_made(&self, sets: usize) {
         self.made.send_if_modified(|n| {

@@ -90,30 +90,21 @@ impl Slots {
         (first && self.has_room_for(purpose)).then(|| self.fill(purpose, profile))
     }
 
-    /// Takes a slot that there is room for.
+    /// Takes a slot that there is room for. In a full pool its connection may be another account's.
     fn fill(&mut self, purpose: Purpose, profile: &Profile) -> Option<Box<ServerConn>> {
         let exact = self.idle.iter().rposition(|c| profile.is_of(c));
         let at = exact.or_else(|| self.idle.iter().rposition(|c| profile.can_have(c)));
+        let is_full = self.leased + self.pipelines + self.idle.len() >= self.max;
+        let at = match at {
+            None if is_full => gives_way(self.idle.iter().map(|c| c.idle_since)),
+            at => at,
+        };
         let conn = at.map(|at| self.idle.swap_remove(at));
-        if conn.is_none() && self.leased + self.pipelines + self.idle.len() >= self.max {
-            self.close_one();
-        }
         match purpose {
             Purpose::Exclusive => self.leased += 1,
             Purpose::Pipeline => self.pipelines += 1,
         }
         conn
-    }
-
-    /// Makes room: the connection goes that was idle longest. Where more accounts than connections take
-    /// turns, that one is needed next, and the one that was given back last is not.
-    fn close_one(&mut self) {
-        let since = |i: &usize| self.idle[*i].idle_since;
-        let oldest = (0..self.idle.len()).min_by_key(since);
-        let unused = oldest.filter(|i| since(i).elapsed() > IN_USE);
-        if let Some(at) = unused.or_else(|| (0..self.idle.len()).max_by_key(since)) {
-            self.idle.swap_remove(at);
-        }
     }
 
     pub(super) fn enqueue(&mut self, purpose: Purpose, waiter: Waiter) {
@@ -183,4 +174,14 @@ impl Slots {
             waiting: self.waiting(),
         }
     }
+}
+
+/// Which of the connections that are idle since these times makes room: the one that was idle longest. Where
+/// more accounts than connections take turns, that one is needed next, and the one given back last is not.
+pub(super) fn gives_way(idle_since: impl Iterator<Item = Instant> + Clone) -> Option<usize> {
+    let all = idle_since.enumerate();
+    let oldest = all.clone().min_by_key(|(_, since)| *since);
+    let unused = oldest.filter(|(_, since)| since.elapsed() > IN_USE);
+    let (at, _) = unused.or_else(|| all.max_by_key(|(_, since)| *since))?;
+    Some(at)
 }

@@ -108,3 +108,15 @@ fn a_pipeline_that_one_session_keeps_makes_room_for_another() {
     let counts = s.counts();
     assert_eq!((counts.leased, counts.pipelines), (1, 1));
 }
+
+#[test]
+fn of_connections_in_use_the_one_given_back_last_makes_room() {
+    let hour = Duration::from_secs(3600);
+    // In the future, so that none has been idle for long however slowly this runs.
+    let (now, later) = (Instant::now(), Instant::now() + hour);
+    let in_use = [later, later + hour * 2, later + hour];
+    assert_eq!(slots::gives_way(in_use.into_iter()), Some(1));
+    let one_unused = [later, later + hour, now - Duration::from_secs(1)];
+    assert_eq!(slots::gives_way(one_unused.into_iter()), Some(2));
+    assert_eq!(slots::gives_way([].into_iter()), None);
+}

@@ -1,8 +1,17 @@
 //! COM_CHANGE_USER: another login on the same connection.
 
+use super::ClientCommand;
 use crate::caps::{CLIENT_CONNECT_ATTRS, CLIENT_PLUGIN_AUTH};
 use crate::handshake::{HandshakeResponse, decode_attributes, text};
 use crate::read::{Malformed, Reader};
+
+/// Appends the command, without a database and without attributes. `auth` has at most 255 bytes.
+pub fn put(out: &mut Vec<u8>, user: &str, auth: &[u8], collation: u16, plugin: &str) {
+    let (length, collation) = ([auth.len() as u8], collation.to_le_bytes());
+    let (user, plugin) = (user.as_bytes(), plugin.as_bytes());
+    let parts = [user, &[0], &length, auth, &[0], &collation, plugin, &[0, 0]];
+    ClientCommand::ChangeUser.put(out, &parts);
+}
 
 /// Reads a body; what a client's capabilities say is there follows the database.
 pub fn decode(body: &[u8], capabilities: u64) -> Result<HandshakeResponse, Malformed> {
