@@ -198,7 +198,7 @@ impl OwnAccounts {
         Ok(())
     }
 
-    /// Forgets sets of rights that no user has had for a while, and those for reading a database that is gone.
+    /// Forgets sets of rights that no user has had for a while, and readers of a database that is gone.
     fn retire(&self, catalog: &Catalog) {
         let of_users = catalog.users.values().map(RightsSet::of);
         let of_readers = catalog.databases.keys().map(|d| RightsSet::reading(d));

@@ -156,7 +156,7 @@ area! {
 
     /// The statement's text is not known before it runs.
     DynamicRoutine = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "PREPARE and EXECUTE IMMEDIATE in a routine, trigger or event are not supported: which tables \
+        "PREPARE and EXECUTE in a routine, trigger or event are not supported: which tables \
          they use is not known, and of a sharded table they would see a part; send the statements from \
          the client";
 

@@ -30,6 +30,12 @@ area! {
     /// write `database.table`.
     NoDatabase = ER_NO_DB_ERROR, Mistake, No: "No database selected";
 
+    /// The session has left its database (it was dropped) while it has a transaction, temporary tables, locks
+    /// or the like on a shard: its connection there is still in an earlier one.
+    LeftDatabase = ER_NO_DB_ERROR, Mistake, No:
+        "No database selected; while the session has temporary tables, locks or the like, this statement \
+         needs one: USE a database";
+
     /// The proxies' own database is current, or is to be, in a transaction, or while the session has
     /// temporary tables, locks or the like on a shard: its connection there cannot leave its database.
     OwnDatabaseLater { database: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:

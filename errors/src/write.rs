@@ -41,6 +41,11 @@ area! {
          proxies give them; delete the row and insert it again, without the column or through a proxy with \
          explicit_ids = true in [proxy]";
 
+    /// Servers know an integer primary key by a second name.
+    RowIdAssigned { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "_rowid is not supported in what is written to {table}, whose rows are on several shards; write \
+         the name of the column";
+
     /// `SET (a, b) = (1, 2)` is no MySQL.
     TupleAssignment = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "tuple assignments are not supported; assign each column by itself";

@@ -117,6 +117,17 @@ impl<'a> Analysis<'a> {
         builder.check_complete(&parsed.ast);
         let mut out = builder.out;
         out.outline = builder.outline;
+        let mut aliases = out
+            .blocks
+            .iter()
+            .flat_map(|b| &b.items)
+            .filter_map(|i| i.alias);
+        if aliases.any(|a| {
+            a.value
+                .starts_with(|c: char| c.is_whitespace() || c.is_control())
+        }) {
+            out.doubt = out.doubt.or(Some(Doubt::Alias));
+        }
         if out.doubt.is_some() {
             out.facts = Facts::default();
         }

@@ -30,8 +30,9 @@ use crate::privileges::{self, RequiredPrivileges};
 use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
 use crate::{own_triggers, stored_code, virtual_tables};
-use catalog::{Catalog, ShardId, Table, TableName};
-use errors::{ErrorClass, NameError, ReadError, SettingError, SqlError};
+use catalog::definition::ROW_ID;
+use catalog::{Catalog, SameName, ShardId, Table, TableName};
+use errors::{ErrorClass, NameError, ReadError, SettingError, SqlError, WriteError};
 use smallvec::SmallVec;
 use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
@@ -206,8 +207,8 @@ fn traits_of(
     traits.clock |= calls != StoredCalls::Unknown;
     traits.non_deterministic |= calls == StoredCalls::OnCopies;
     traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
-    if ctx.in_own {
-        // DATABASE() is not what a connection would say.
+    if ctx.database.is_none() {
+        // DATABASE() may not be what a connection would say.
         traits.session_values |= virtual_tables::asks_for_current(text, tokens);
     }
     if names.information_schema {
@@ -315,6 +316,7 @@ impl Read<'_> {
             }
         }
         self.check_variables()?;
+        self.check_row_id(statement)?;
         match statement {
             Statement::Query
             | Statement::Insert(_)
@@ -347,6 +349,33 @@ impl Read<'_> {
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
             Statement::BadClause(e) => Err(Refusal::syntax(e)),
             _ => Ok(local::of(statement)),
+        }
+    }
+
+    /// Under its second name a key or an id would be written unseen.
+    fn check_row_id(self, statement: &Statement) -> Result<(), Refusal> {
+        let written = match statement {
+            Statement::Insert(_) | Statement::Load(_) => self.tokens.len(),
+            Statement::Update => {
+                let is_where = |i: &usize| {
+                    let is_name = self.tokens[i - 1].kind == TokenKind::Op(Op::Dot);
+                    is_word(self.text, self.tokens[*i], b"WHERE") && !is_name
+                };
+                let condition = sql::parse::top_level(self.tokens).skip(1).find(is_where);
+                condition.unwrap_or(self.tokens.len())
+            }
+            _ => return Ok(()),
+        };
+        let is_it =
+            |t: &Token| sql::ident::name_of(self.text, *t).is_some_and(|n| n.is_name(ROW_ID));
+        let mut tables = self.names.tables.iter();
+        let of_several = tables.find(|t| t.sharding().is_some() && !t.has_column(ROW_ID));
+        match of_several.filter(|_| self.tokens[..written].iter().any(is_it)) {
+            None => Ok(()),
+            Some(table) => {
+                let table = table.name.to_string();
+                Err(WriteError::RowIdAssigned { table }.into())
+            }
         }
     }
 

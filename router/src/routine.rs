@@ -14,7 +14,9 @@ pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
     let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     for i in 1..tokens.len() {
         let prepares = is(i, b"PREPARE") && !is(i - 1, b"DEALLOCATE") && !is(i - 1, b"DROP");
-        if prepares || is(i, b"EXECUTE") && is(i + 1, b"IMMEDIATE") {
+        let executes =
+            is(i, b"EXECUTE") && (is(i + 1, b"IMMEDIATE") || may_be_verb(text, tokens, i));
+        if prepares || executes {
             return Err(DdlError::DynamicRoutine);
         }
         if let Some(what) = of_connection(text, tokens, i) {
@@ -30,7 +32,7 @@ pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
             // ALTER EVENT ... RENAME TO.
             b"RENAME" => is(i + 1, b"TO") && is(0, b"ALTER"),
             // The function, or a column or label of that name.
-            b"TRUNCATE" => !begins_statement(text, tokens, i) || op(i + 1, Op::LParen),
+            b"TRUNCATE" => !may_be_verb(text, tokens, i),
             _ => false,
         };
         if !harmless && !op(i - 1, Op::Dot) {
@@ -143,24 +145,27 @@ pub fn changes(text: &[u8], tokens: &[Token], table: &str) -> bool {
         name.is_some_and(|n| n.eq_ignore_ascii_case(table))
     };
     (0..tokens.len()).filter(is_it).any(|at| {
-        let before = (0..at).rev();
-        let mut words = before.skip_while(|i| {
-            let ends = tokens[*i].kind == TokenKind::Op(Op::Semicolon);
-            !ends
-                && !any(
-                    *i,
-                    &[
-                        b"SELECT",
-                        b"INSERT",
-                        b"REPLACE",
-                        b"UPDATE",
-                        b"DELETE",
-                        b"LOAD",
-                        b"TRUNCATE",
-                    ],
-                )
+        let verbs: [&[u8]; 7] = [
+            b"SELECT",
+            b"INSERT",
+            b"REPLACE",
+            b"UPDATE",
+            b"DELETE",
+            b"LOAD",
+            b"TRUNCATE",
+        ];
+        // What stands in parentheses that are closed by then is another query.
+        let mut closed = 0usize;
+        let verb = (0..at).rev().find(|i| {
+            match tokens[*i].kind {
+                TokenKind::Op(Op::Semicolon) => return true,
+                TokenKind::Op(Op::RParen) => closed += 1,
+                TokenKind::Op(Op::LParen) => closed = closed.saturating_sub(1),
+                _ => {}
+            }
+            let is_name = *i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
+            closed == 0 && !is_name && any(*i, &verbs)
         });
-        let verb = words.next();
         // ON one FOR EACH ROW: what happens to the trigger's own table.
         let of_trigger =
             |i: usize| any(i + 1, &[b"ON"]) && any(i.wrapping_sub(1), &[b"BEFORE", b"AFTER"]);
@@ -198,21 +203,28 @@ pub fn called(text: &[u8], tokens: &[Token]) -> Vec<(Option<String>, String)> {
     calls.collect()
 }
 
-/// True where a statement of a body can begin.
-fn begins_statement(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let Some(before) = at.checked_sub(1).and_then(|i| tokens.get(i)) else {
-        return true;
-    };
-    let words: [&[u8]; 8] = [
-        b"BEGIN", b"THEN", b"ELSE", b"DO", b"LOOP", b"REPEAT", b"ATOMIC", b"ROW",
+/// False if a word that is not reserved is a name, by what stands around it. A statement can begin behind
+/// nearly anything: the header of a routine, or the conditions of a handler.
+fn may_be_verb(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    const BEFORE_NAME: [&str; 13] = [
+        "SELECT", "DISTINCT", "BY", "FROM", "JOIN", "INTO", "UPDATE", "DECLARE", "WHERE", "AND",
+        "OR", "ON", "CALL",
     ];
-    // The header of a routine of one statement ends in many ways: what follows TRUNCATE decides then.
-    let next = tokens.get(at + 1);
-    let names_table = next.is_some_and(|t| is_word(text, *t, b"TABLE"));
-    names_table
-        || before.kind == TokenKind::Op(Op::Semicolon)
-        || before.kind == TokenKind::Op(Op::RParen)
-        || words.iter().any(|w| is_word(text, *before, w))
+    const BEHIND_NAME: [&str; 14] = [
+        "FROM", "AS", "IS", "IN", "INTO", "THEN", "ELSE", "WHEN", "AND", "OR", "WHERE", "LIKE",
+        "BETWEEN", "NOT",
+    ];
+    let is_one_of = |t: Token, words: &[&str]| words.iter().any(|w| is_word(text, t, w.as_bytes()));
+    let before = at.checked_sub(1).map(|i| tokens[i]);
+    let may_begin = before.is_none_or(|t| match t.kind {
+        TokenKind::Op(op) => matches!(op, Op::Semicolon | Op::RParen),
+        _ => !is_one_of(t, &BEFORE_NAME),
+    });
+    let has_object = tokens.get(at + 1).is_some_and(|t| match t.kind {
+        TokenKind::Op(op) => op == Op::Dot,
+        _ => !is_one_of(*t, &BEHIND_NAME),
+    });
+    may_begin && has_object
 }
 
 #[cfg(test)]
@@ -231,6 +243,8 @@ mod tests {
             "create procedure p() begin update one set v = 1; delete from ref; end",
             "create procedure p() update one join d.ref on one.id = ref.id set ref.x = 1",
             "create procedure p() insert into ref select * from one",
+            "create procedure p() update one join (select 1 x) d join ref set ref.n = 1",
+            "create procedure p() update one join two on one.select = 1 join ref set ref.n = 1",
         ] {
             assert!(changes(sql), "{sql}");
         }
@@ -264,6 +278,16 @@ mod tests {
             ),
             ("create procedure p() rename table a to b", "RENAME"),
             ("create procedure p() truncate x", "TRUNCATE"),
+            ("create procedure p() comment 'x' truncate x", "TRUNCATE"),
+            (
+                "begin not atomic declare exit handler for 1062 truncate x; end",
+                "TRUNCATE",
+            ),
+            (
+                "create procedure p() sql security invoker execute s",
+                "dynamic",
+            ),
+            ("if 1 then execute `s` using 1; end if", "dynamic"),
             (
                 "create procedure p() if 1 then truncate table x; end if",
                 "TRUNCATE",
@@ -368,6 +392,7 @@ mod tests {
             "create function f() returns int return truncate(1.5, 1)",
             "create procedure p() select t.`create`, truncate(a, 1) from t",
             "alter event e rename to f",
+            "create procedure p(execute int) begin declare truncate int; select execute e; end",
             "drop procedure if exists p",
             "create trigger g before insert on t for each row set new.a = truncate (new.a, 1)",
         ] {

@@ -29,6 +29,11 @@ fn calls_by_view(ctx: PlanContext<'_>, names: &Named, seen: &mut Vec<TableId>) -
     })
 }
 
+/// True if a view that a statement reads calls a stored function.
+pub(crate) fn views_call(ctx: PlanContext<'_>, names: &Named) -> bool {
+    calls_by_view(ctx, names, &mut Vec::new())
+}
+
 /// True if it may, functions aside that are known to use their arguments alone. Everything here errs to that
 /// side.
 pub(crate) fn may_run(
@@ -52,13 +57,14 @@ pub(crate) fn may_run(
         Statement::Insert(_) | Statement::Load(_) => (true, behind_target(text, tokens, names)),
         Statement::Update | Statement::Delete => (true, 0),
         Statement::Query | Statement::Do | Statement::Set(_) => (false, 0),
-        Statement::Other => (true, 0),
+        // A server runs constant calls to explain a query, and everything to analyze one.
+        Statement::Other | Statement::Explain(_) => (true, 0),
         _ => return false,
     };
     let mut tables = names.tables.iter();
     let triggers = writes && tables.any(|t| !t.definition.triggers.is_empty());
     triggers && has_harmful_trigger(ctx.catalog)
-        || calls_by_view(ctx, names, &mut Vec::new())
+        || views_call(ctx, names)
         || calls == StoredCalls::Unknown
             && unknown_call(text, tokens.get(from..).unwrap_or_default(), ctx.flavor).is_some()
 }

@@ -77,7 +77,9 @@ pub fn check_trigger(
         let event = t.event.clone();
         return Err(RuleObstacle::Trigger { trigger, event });
     };
-    let is_key = |c: &&String| sharding.key_index(c).is_some();
+    let is_key = |c: &&String| {
+        sharding.key_index(c).is_some() || c.eq_ignore_ascii_case(catalog::definition::ROW_ID)
+    };
     if let Some(column) = of_row.sets.iter().find(is_key).cloned() {
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
     }

@@ -96,17 +96,19 @@ impl Settings {
     /// True if the connection's character set is the one that statements are in, or utf8mb4: nothing in their
     /// strings is lost on the way to a column.
     pub fn keeps_strings(&self) -> bool {
+        let charset = self.connection_charset();
+        let same = |a: &str, b: &str| a == b || [a, b] == ["utf8mb3", "utf8"];
+        charset == "utf8mb4" || same(charset, self.client_charset())
+    }
+
+    /// The character set that strings of statements are converted to.
+    pub fn connection_charset(&self) -> &str {
         let names = || self.get(NAMES).map(|n| n.split(' ').next().unwrap_or(n));
         let single = self.get("character_set_connection");
         let single = single.or_else(|| self.get("collation_connection"));
         let text = single.or_else(names).unwrap_or(FRESH_NAMES);
-        let charset = text
-            .trim_matches('\'')
-            .split('_')
-            .next()
-            .unwrap_or_default();
-        let same = |a: &str, b: &str| a == b || [a, b] == ["utf8mb3", "utf8"];
-        charset == "utf8mb4" || same(charset, self.client_charset())
+        let mut parts = text.trim_matches('\'').split('_');
+        parts.next().unwrap_or_default()
     }
 
     /// The character set that statements are in.

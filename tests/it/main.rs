@@ -82,6 +82,7 @@ mod transactions;
 mod triggers;
 mod turns;
 mod undo;
+mod unseen;
 mod users;
 mod values;
 mod views;

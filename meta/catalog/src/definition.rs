@@ -4,6 +4,9 @@ use crate::SameName;
 use crate::model::{KeyColumn, TableName};
 use serde::{Deserialize, Serialize};
 
+/// The second name of a primary key that is one whole number.
+pub const ROW_ID: &str = "_rowid";
+
 /// A table as its shards define it; the same on each of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TableDefinition {
@@ -168,7 +171,7 @@ impl Trigger {
     /// True if it would see another value in a column of ids than on one server, or give one that is there on
     /// another shard.
     pub fn uses_id(&self, column: &str) -> bool {
-        let is_it = |c: &String| c.is_name(column);
+        let is_it = |c: &String| c.is_name(column) || c.is_name(ROW_ID);
         self.of_row.as_ref().is_some_and(|of_row| {
             of_row.sets.iter().any(is_it)
                 || self.event == "BEFORE INSERT" && of_row.reads.iter().any(is_it)

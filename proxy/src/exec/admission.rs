@@ -6,8 +6,10 @@ use crate::plans::MayChange;
 use crate::session::{Done, Session};
 use crate::traffic::Incoming;
 use crate::worker::Worker;
-use errors::{ClientError, WriteError};
+use errors::{ClientError, NameError, WriteError};
+use router::names::named;
 use router::{Local, Plan};
+use sql::Statement;
 use sql::ddl::Ddl;
 
 /// Runs a planned statement.
@@ -55,11 +57,29 @@ pub(crate) fn check_conditions(worker: &Worker, changes: &MayChange) -> Result<(
     }
 }
 
+/// Refuses a statement to which a server would give tables or routines of a database that it has left.
+fn check_databases_left(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+    if matches!(run.plan.statement, Statement::Use(..)) {
+        return Ok(());
+    }
+    for left in &s.branches.databases_left(&s.client) {
+        let there = named(run.catalog, Some(left), run.text, &run.lexed.tokens).tables;
+        let is_planned = there.iter().all(|t| run.plan.tables.contains(&t.name));
+        if run.plan.traits.stored_code || !is_planned {
+            return Err(NameError::LeftDatabase.into());
+        }
+    }
+    Ok(())
+}
+
 async fn planned(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
     if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary::authorize_own(s, run, refused)).await?;
     }
     check_conditions(&s.worker, &run.plan.changes)?;
+    if s.client.database.on_servers().is_none() && !s.client.database.is_own() {
+        check_databases_left(s, run)?;
+    }
     admit(s, run)?;
     let waits_for_others = match &run.plan.plan {
         // A change of structure does not wait for itself, nor for others that it excludes by its job.

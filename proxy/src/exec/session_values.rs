@@ -122,6 +122,10 @@ fn function(client: &ClientState, word: &[u8], is_call: bool) -> Option<String> 
         "FOUND_ROWS" => Some(format!("COALESCE({}, {BIG})", last.found_rows)),
         "ROW_COUNT" => Some(format!("COALESCE({}, {BIG})", last.row_count)),
         "CONNECTION_ID" => Some(format!("CAST({} AS UNSIGNED)", client.info.id)),
+        // A connection cannot leave its database.
+        "DATABASE" | "SCHEMA" if client.database.name().is_none() => {
+            Some("NULLIF(DATABASE(), DATABASE())".to_string())
+        }
         "DATABASE" | "SCHEMA" => client.database.unlike_servers().map(|d| quote(d.into())),
         "USER" | "SESSION_USER" | "SYSTEM_USER" => Some(quote(format!("{user}@{host}"))),
         _ => None,

@@ -23,6 +23,10 @@ pub(crate) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
     if !wire::charset::is_ascii_safe(&charset) {
         return Err(SettingError::CharacterSet { name: charset }.into());
     }
+    let name = settings.connection_charset().to_ascii_lowercase();
+    if !wire::charset::is_for_clients(&name) {
+        return Err(SettingError::WideStrings { name }.into());
+    }
     let mode = settings.get("sql_mode").unwrap_or_default();
     if LexMode::has_bracket_quotes(mode.trim_matches('\'')) {
         return Err(SettingError::BracketQuotes.into());

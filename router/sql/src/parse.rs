@@ -27,6 +27,8 @@ pub enum Doubt {
     Prefix,
     /// sql_mode=ORACLE or HIGH_NOT_PRECEDENCE-like grammar changes.
     Grammar,
+    /// An alias that begins with a space, which servers take away.
+    Alias,
 }
 
 /// Limits that keep the recursive parser within its stack.
@@ -78,7 +80,7 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
             }
             continue;
         }
-        if let Some(token) = convert(text, *t, mode) {
+        if let Some(token) = by_place(text, tokens, i).or_else(|| convert(text, *t, mode)) {
             out.push(TokenWithSpan {
                 token,
                 span: span(*t),
@@ -128,7 +130,11 @@ pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
     if let Some(verb) = behind(&WRITE_MODIFIERS, &[]) {
         return verb == 0 && word(0, &["UPDATE", "DELETE"]);
     }
-    behind(&SELECT_MODIFIERS, &["ALL", "DISTINCT", "DISTINCTROW"]).is_some_and(|i| {
+    behind(
+        &SELECT_MODIFIERS,
+        &["ALL", "DISTINCT", "DISTINCTROW", "UNIQUE"],
+    )
+    .is_some_and(|i| {
         let qualified = i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
         word(i, &["SELECT"]) && !qualified
     })
@@ -176,7 +182,7 @@ fn is_targets_end(tokens: &[Token], using: usize) -> bool {
 }
 
 /// Tokens outside of parentheses.
-fn top_level(tokens: &[Token]) -> impl Iterator<Item = usize> {
+pub fn top_level(tokens: &[Token]) -> impl Iterator<Item = usize> {
     let mut depth = 0usize;
     tokens.iter().enumerate().filter_map(move |(i, t)| {
         match t.kind {
@@ -262,6 +268,29 @@ fn doubt(text: &[u8], tokens: &[Token], mode: LexMode) -> Option<Doubt> {
         TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"BINARY") => Some(Doubt::Prefix),
         _ => None,
     })
+}
+
+/// Reserved words that the parser would take for columns, which they are beside a dot alone.
+fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
+    const VALUES: [&[u8]; 4] = [b"UTC_DATE", b"UTC_TIME", b"UTC_TIMESTAMP", b"CURRENT_USER"];
+    let is = |word: &[u8]| is_word(text, tokens, at, word);
+    let is_op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
+        return None;
+    }
+    let is_query = || (0..at).any(|i| is_word(text, tokens, i, b"SELECT"));
+    if (is(b"UNIQUE") || is(b"DISTINCTROW")) && is_query() {
+        return Some(Pt::make_keyword("DISTINCT"));
+    }
+    let value = VALUES
+        .iter()
+        .find(|w| is(w) && !is_op(at + 1, Op::LParen))?;
+    Some(Pt::Word(Word {
+        // No column has a name that ends in a space.
+        value: format!("{} ", String::from_utf8_lossy(value)),
+        quote_style: None,
+        keyword: sqlparser::keywords::Keyword::NoKeyword,
+    }))
 }
 
 fn convert(text: &[u8], t: Token, mode: LexMode) -> Option<Pt> {

@@ -65,6 +65,8 @@ pub struct GatherTable {
     lock: Option<TokenRange>,
     /// It is a view: its definition tells no columns.
     pub is_view: bool,
+    /// Shards compute columns while they are read, which the session's settings may change.
+    pub has_computed_columns: bool,
     /// The statement reads its rows once, from first to last, and shows nothing of its keys.
     pub needs_no_key: bool,
 }
@@ -380,6 +382,8 @@ impl Read<'_> {
             "it writes a file"
         } else if self.names.information_schema || self.names_system_schema() {
             "it also asks the server's own schemas"
+        } else if crate::stored_code::views_call(self.ctx, self.names) {
+            "a view calls a stored function"
         } else if traits.stored_calls == StoredCalls::Unknown {
             let called = stored_call(self.text, self.tokens, self.ctx.flavor)?;
             return Some(format!(
@@ -417,12 +421,18 @@ impl Read<'_> {
         uses: Option<Uses>,
         columns: Option<UsedNames>,
     ) -> GatherTable {
+        let mut generated = t.definition.columns.iter().flat_map(|c| &c.generated);
+        let has_computed_columns = t.is_view() || generated.any(|g| !g.stored);
         GatherTable {
+            has_computed_columns,
             name: t.name.clone(),
             columns,
             is_view: t.is_view(),
             needs_no_key: false,
-            as_bytes: AsBytes::of(t),
+            as_bytes: match has_computed_columns {
+                true => AsBytes::in_any_zone(t),
+                false => AsBytes::of(t),
+            },
             uses,
             lock: None,
             rows: match &t.placement {

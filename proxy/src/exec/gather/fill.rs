@@ -97,6 +97,7 @@ pub(in crate::exec) async fn all(
             FetchStep::Estimate(read) | FetchStep::Copy(read) => read,
         };
         let name = &read.copied.table.name;
+        sources.compute(read.copied.table.has_computed_columns);
         let (columns, order) = scratch.columns_of(name);
         // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
         let select = [
@@ -142,6 +143,8 @@ async fn stand_ins(
     for copied in &route.tables {
         let (table, name) = (&copied.table, &copied.table.name);
         let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
+        // How many digits a view's quotient has is a setting.
+        sources.compute(table.is_view);
         let conn = sources.conn(*first).await?;
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
             let target = target_of((&create_of(conn, name).await?, flavor), name, staged)?;

@@ -18,6 +18,8 @@ pub(in crate::exec) struct Sources<'s> {
     client: &'s ClientState,
     branches: &'s mut Branches,
     settings: Rc<Settings>,
+    /// What is asked for now is computed under the session's settings instead.
+    computing: Option<Rc<Settings>>,
     /// The session's transaction sees its own changes, and its locked tables are for it alone.
     of_session: bool,
     /// Several tables are read from each shard.
@@ -65,6 +67,7 @@ impl<'s> Sources<'s> {
             client,
             branches,
             settings,
+            computing: None,
             of_session,
             one_view: tables > 1,
             leases: Vec::new(),
@@ -99,6 +102,17 @@ impl<'s> Sources<'s> {
         self.settings = self.client.settings.all.clone();
         self.names_tables = true;
         self
+    }
+
+    /// Says whether shards compute what is asked for next.
+    pub(super) fn compute(&mut self, computes: bool) {
+        self.computing = computes.then(|| {
+            let mut settings = (*self.client.settings.plain).clone();
+            settings.set_names("utf8mb4", None);
+            // Another value would end the read view.
+            settings.restore("autocommit", &self.settings);
+            self.worker.intern(settings)
+        });
     }
 
     /// The connections are those of the session's transaction.
@@ -137,7 +151,7 @@ impl<'s> Sources<'s> {
             self.branches
                 .follow_lock_waits(&self.worker.lock_waits, session);
             let conn = self.branches.held(shard)?.conn()?;
-            conn.plan_session(&self.settings, database);
+            conn.plan_session(self.computing.as_ref().unwrap_or(&self.settings), database);
             // What is written from copies is values, whatever the statement says.
             conn.plan_amounts(false);
             return Ok(conn);
@@ -145,7 +159,12 @@ impl<'s> Sources<'s> {
         if !self.leases.iter().any(|(s, _)| *s == shard) {
             self.lease(shard).await?;
         }
-        self.open(shard)
+        let settings = self.computing.as_ref().unwrap_or(&self.settings).clone();
+        let conn = self.open(shard)?;
+        if !Rc::ptr_eq(&conn.settings, &settings) {
+            conn.use_session(&settings, None).await?;
+        }
+        Ok(conn)
     }
 
     /// One that was used before.

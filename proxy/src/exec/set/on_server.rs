@@ -28,7 +28,7 @@ pub(super) struct Done {
 }
 
 /// Runs it on a connection that is as the session wants it, and reads everything back that it names. A SET
-/// that the server refuses changes nothing.
+/// that the server refuses changes no setting.
 pub(super) async fn run(s: &mut Session, asked: &ServerText, run: Run<'_>) -> Result<Done, Stop> {
     let traits = run.plan.traits;
     let shard = shard_for(s, asked)?.ok_or(SettingError::SetFromSeveral)?;
@@ -58,6 +58,13 @@ pub(super) async fn run(s: &mut Session, asked: &ServerText, run: Run<'_>) -> Re
             Ok(done)
         }
         Ok((Err(err), _)) => {
+            // Its values are computed before one is refused.
+            if traits.stored_code {
+                state_changed::absorb(s, shard, &[]).await?;
+                user_variables::take_over_all(s, shard).await?;
+            } else if !asked.user.is_empty() {
+                user_variables::take_over(s, shard, &asked.user).await?;
+            }
             let branch = s.branches.held(shard)?;
             if branch.pins.is_empty() && !branch.open {
                 // A part of it may have taken effect.

@@ -69,10 +69,11 @@ enum Keyword {
 }
 
 /// Words between SELECT and its list; those of UPDATE and DELETE are taken for part of the list.
-pub const SELECT_MODIFIERS: [&str; 11] = [
+pub const SELECT_MODIFIERS: [&str; 12] = [
     "ALL",
     "DISTINCT",
     "DISTINCTROW",
+    "UNIQUE",
     "HIGH_PRIORITY",
     "STRAIGHT_JOIN",
     "SQL_SMALL_RESULT",

@@ -3,9 +3,13 @@
 use catalog::{SameName, Table};
 use sql::ident::quote_name;
 
-/// The columns of a table that travel as the bytes that they are.
+/// The columns of a table that travel otherwise than a session sees them: texts as the bytes that they are.
 #[derive(Debug, Clone)]
-pub struct AsBytes(Vec<String>);
+pub struct AsBytes {
+    texts: Vec<String>,
+    /// TIMESTAMP columns that are read in a time zone other than UTC, and travel as the time in UTC.
+    moments: Vec<String>,
+}
 
 impl AsBytes {
     /// Sharding keys are not among them: a row is placed by their letters.
@@ -20,19 +24,39 @@ impl AsBytes {
                 .sharding()
                 .is_some_and(|s| s.key_index(name).is_some())
         };
-        Self(
-            columns
-                .map(|c| c.name.clone())
-                .filter(|name| !is_key(name))
-                .collect(),
-        )
+        let texts = columns.map(|c| c.name.clone()).filter(|name| !is_key(name));
+        Self {
+            texts: texts.collect(),
+            moments: Vec::new(),
+        }
+    }
+
+    /// The same for a table that is read under the session's settings.
+    pub(super) fn in_any_zone(table: &Table) -> Self {
+        let columns = table.definition.columns.iter();
+        let moments = columns.filter(|c| c.base_type() == "timestamp");
+        Self {
+            moments: moments.map(|c| c.name.clone()).collect(),
+            ..Self::of(table)
+        }
     }
 
     /// The select list that reads columns to be copied; `prefix` is an alias with its dot, or empty.
     pub fn select_list(&self, prefix: &str, columns: &[String]) -> String {
-        let item = |column: &String| match self.0.iter().any(|c| c.is_name(column)) {
-            true => format!("CONVERT({prefix}{} USING binary)", quote_name(column)),
-            false => format!("{prefix}{}", quote_name(column)),
+        let item = |column: &String| {
+            let is_in = |list: &[String]| list.iter().any(|c| c.is_name(column));
+            let c = format!("{prefix}{}", quote_name(column));
+            if is_in(&self.texts) {
+                format!("CONVERT({c} USING binary)")
+            } else if is_in(&self.moments) {
+                // By seconds, since the hour is there twice when clocks are put back. Zero stays as it is.
+                let utc = format!(
+                    "TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({c}) SECOND"
+                );
+                format!("IF(UNIX_TIMESTAMP({c}) > 0, CONCAT({utc}), CONCAT({c}))")
+            } else {
+                c
+            }
         };
         columns.iter().map(item).collect::<Vec<_>>().join(", ")
     }

@@ -50,7 +50,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             && query.ast.fetch.is_none()
             && select.into.is_none()
             && !block.has_rollup
-            && !block.aggregates_around;
+            && !a.blocks.iter().any(|b| b.aggregates_around);
         let calls = a.calls.iter().all(|c| {
             let is_window = |f: BuiltIn| c.is_windowed || f.kind == RowScope::Window;
             c.function.is_some_and(|f| {

@@ -1,0 +1,51 @@
+-- What a server does, and the text of the statement hardly shows.
+CREATE TABLE t (id INT PRIMARY KEY, a INT) COMMENT 'shard by hash(id)'
+CREATE TABLE r (id INT PRIMARY KEY) COMMENT 'shard by reference'
+INSERT INTO t VALUES (0, 0), (1, 1), (2, 0), (3, 1), (4, 0), (5, NULL), (6, 2), (7, 2), (8, 3)
+INSERT INTO r VALUES (1)
+-- An aggregate of the query around it
+SELECT (SELECT SUM(a)) FROM t
+SELECT (SELECT MAX(a) FROM r LIMIT 1) FROM t
+SELECT (SELECT COUNT(t.id) FROM r) FROM t ORDER BY 1
+-- Other words for DISTINCT
+sorted: SELECT UNIQUE a FROM t
+sorted: SELECT SQL_NO_CACHE UNIQUE a FROM t
+sorted: SELECT DISTINCTROW a FROM t
+SELECT COUNT(*) FROM (SELECT UNIQUE a FROM t) x
+-- Names that are not what they look like
+SELECT -id AS ` a` FROM t ORDER BY a, id LIMIT 3
+SELECT -id ' a' FROM t ORDER BY a, id LIMIT 3
+CREATE TABLE k (`utc_date` INT PRIMARY KEY) COMMENT 'shard by hash(`utc_date`)'
+INSERT INTO k VALUES (1), (2), (3), (4), (5)
+SET timestamp = 1000000000
+SELECT COUNT(*) FROM k WHERE utc_date = 20010909
+SELECT COUNT(*) FROM k WHERE k.utc_date = 2
+-- Columns that are computed when they are read. Clocks went back between the second and the third row.
+CREATE TABLE ev (id INT PRIMARY KEY, ts TIMESTAMP(3) NULL)
+CREATE TABLE sv (id INT PRIMARY KEY, n INT, ts TIMESTAMP NULL, h INT AS (HOUR(ts)) VIRTUAL) COMMENT 'shard by hash(id)'
+CREATE TABLE got (id INT PRIMARY KEY, h INT) COMMENT 'shard by hash(id)'
+SET time_zone = '+00:00'
+INSERT INTO ev VALUES (1, '2020-01-01 23:00:00.125'), (2, '2020-10-25 00:30:00'), (3, '2020-10-25 01:30:00'), (4, 0), (5, NULL)
+INSERT INTO sv (id, n, ts) SELECT id, 6 - id, ts FROM ev
+CREATE VIEW ve AS SELECT id, ts, HOUR(ts) h, DAYNAME(ts) d, id / 3 q, NOW() at FROM ev
+SET time_zone = 'Europe/Berlin', lc_time_names = 'de_DE', div_precision_increment = 8
+sorted: SELECT /* any join order */ ve.ts, h, d, q, YEAR(at) FROM ve JOIN t USING (id)
+sorted: SELECT /* any join order */ UNIX_TIMESTAMP(ve.ts) FROM ve JOIN t USING (id) WHERE id < 4
+sorted: SELECT /* any join order */ t.a FROM ve JOIN t USING (id) WHERE h = 2
+sorted: SELECT /* any join order */ sv.ts, UNIX_TIMESTAMP(sv.ts), h FROM sv JOIN t ON t.id = sv.n
+INSERT INTO got SELECT id, h FROM ve
+sorted: SELECT * FROM got
+START TRANSACTION
+UPDATE got JOIN sv ON sv.n = got.id SET got.h = sv.h + 100
+sorted: SELECT /* any join order */ ve.h, got.h FROM ve JOIN got USING (id)
+ROLLBACK
+SET sql_mode = 'TRADITIONAL'
+sorted: SELECT /* any join order */ ve.id, ve.ts FROM ve JOIN t USING (id)
+SET sql_mode = DEFAULT
+-- Variables that are assigned on the way
+CREATE FUNCTION assigns(x TEXT) RETURNS INT DETERMINISTIC BEGIN SELECT x INTO @assigned; RETURN 1; END
+SET @assigned = 'before'
+SET @a = (@assigned := 'by a value'), time_zone = 'nowhere'
+SELECT @assigned
+SET @a = assigns('by a function'), time_zone = 'nowhere'
+SELECT @assigned

@@ -1,0 +1,92 @@
+//! What a server does though the text of a statement hardly shows it: computing columns, running stored code,
+//! knowing a column by a second name, staying in a database.
+
+use crate::cluster::{connect, database, error_of, plain, shared};
+use crate::compare::Pair;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+/// A sharded table `t` of four rows, and a single table `o`.
+async fn tables() -> (Conn, String) {
+    let (mut c, db) = database().await;
+    let sql = "CREATE TABLE t (id INT PRIMARY KEY, a INT) SHARD BY HASH (id); \
+               INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4); \
+               CREATE TABLE o (id INT PRIMARY KEY); INSERT INTO o VALUES (1)";
+    c.query_drop(sql).await.unwrap();
+    (c, db)
+}
+
+#[tokio::test]
+async fn answers_are_those_of_one_server() {
+    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let mut pair = Pair::between(ours.await, theirs.await, "unseen").await;
+    pair.corpus(include_str!("../compare/unseen.sql")).await;
+    pair.check(100);
+}
+
+#[tokio::test]
+async fn what_would_misplace_rows_is_refused() {
+    let (mut c, _) = tables().await;
+    let more = "CREATE TABLE r (id INT PRIMARY KEY, n INT) SHARD BY REFERENCE; \
+                CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN @v";
+    c.query_drop(more).await.unwrap();
+    let view = "CREATE VIEW calls AS SELECT id, f() AS v FROM o";
+    c.query_drop(view).await.unwrap();
+    for sql in [
+        "UPDATE t SET _rowid = 202 WHERE id = 2",
+        "UPDATE t SET t.`_ROWID` = (SELECT 9 FROM DUAL WHERE TRUE) WHERE id = 2",
+        "INSERT INTO t VALUES (2, 2) ON DUPLICATE KEY UPDATE _rowid = id + 200",
+        "INSERT INTO t (_rowid, a) VALUES (50, 1), (51, 1)",
+        "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW._rowid = NEW.a",
+        "CREATE PROCEDURE p() SQL SECURITY INVOKER EXECUTE s",
+        "CREATE PROCEDURE p() COMMENT 'x' TRUNCATE o",
+        "CREATE PROCEDURE p() UPDATE o JOIN (SELECT 1 x) d JOIN r SET r.n = 1",
+        "SET character_set_connection = utf16",
+        "SET collation_connection = utf32_bin",
+        "SELECT v FROM calls JOIN t USING (id)",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
+    }
+    let by_second_name = "UPDATE t SET a = 0 WHERE _rowid = 2";
+    c.query_drop(by_second_name).await.unwrap();
+    assert_eq!(c.affected_rows(), 1);
+}
+
+#[tokio::test]
+async fn what_is_explained_leaves_its_variables_to_its_own_session() {
+    let (mut c, _) = tables().await;
+    let function = "CREATE FUNCTION f(x TEXT) RETURNS INT DETERMINISTIC \
+                    BEGIN SELECT x INTO @explained; RETURN 1; END";
+    c.query_drop(function).await.unwrap();
+    for (sql, value) in [
+        ("EXPLAIN SELECT * FROM o WHERE id = f('one')", "one"),
+        ("ANALYZE SELECT f('two')", "two"),
+    ] {
+        c.query_drop(sql).await.unwrap();
+        let read = c.query_first("SELECT @explained").await.unwrap();
+        assert_eq!(read, Some(Some(value.to_string())), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn a_session_without_a_database_is_in_no_earlier_one() {
+    let (mut c, db) = tables().await;
+    let sql = format!(
+        "CREATE TEMPORARY TABLE pins (a INT); DO GET_LOCK('{db}', 0); \
+         CREATE DATABASE {db}_gone; USE {db}_gone; DROP DATABASE {db}_gone"
+    );
+    c.query_drop(sql).await.unwrap();
+    let current: Option<Option<String>> = c.query_first("SELECT DATABASE()").await.unwrap();
+    assert_eq!(current, Some(None));
+    for sql in [
+        "SELECT COUNT(*) FROM t",
+        "DELETE FROM t",
+        "SET @n = (SELECT COUNT(*) FROM t)",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1046, "{sql}");
+    }
+    let whole = format!("SELECT COUNT(*) FROM {db}.t");
+    assert_eq!(c.query_first(whole).await.unwrap(), Some(4));
+    let release = format!("SELECT RELEASE_LOCK('{db}')");
+    assert_eq!(c.query_first(release).await.unwrap(), Some(1));
+}
