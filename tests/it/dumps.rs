@@ -8,7 +8,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 /// Tables with a foreign key to one that comes later, bytes of every kind, and what runs later.
-const SOURCE: [&str; 13] = [
+pub const SOURCE: [&str; 13] = [
     "SET foreign_key_checks = 0",
     "CREATE TABLE child (id INT PRIMARY KEY AUTO_INCREMENT, pid INT, note VARCHAR(20) DEFAULT 'x;y', \
      KEY (pid), CONSTRAINT fk FOREIGN KEY (pid) REFERENCES zparent (id) ON DELETE CASCADE)",
@@ -105,9 +105,23 @@ fn lines(dump: &[u8]) -> Vec<String> {
     lines.collect()
 }
 
-async fn rows(c: &mut Conn, sql: &str) -> Vec<Vec<Value>> {
+pub async fn rows(c: &mut Conn, sql: &str) -> Vec<Vec<Value>> {
     let rows: Vec<Row> = c.query(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     rows.into_iter().map(Row::unwrap).collect()
+}
+
+/// Views, triggers and routines of a restored [`SOURCE`].
+pub async fn works_like_its_source(c: &mut Conn, source: &mut Conn) {
+    for sql in [
+        "INSERT INTO child (pid) VALUES (2)",
+        "SELECT * FROM above ORDER BY id",
+        "SELECT * FROM child ORDER BY id",
+        "SELECT * FROM log",
+        "SELECT f(4)",
+        "CALL p(1)",
+    ] {
+        assert_eq!(rows(c, sql).await, rows(source, sql).await, "{sql}");
+    }
 }
 
 #[tokio::test]
@@ -128,22 +142,7 @@ async fn a_dump_is_restored_and_dumped_again() {
     restore(here, "dump_single", &whole);
     assert_eq!(lines(&dump(here, "dump_single", &[])), lines(&whole));
     c.query_drop("USE dump_single").await.unwrap();
-    let insert = "INSERT INTO child (pid) VALUES (2)";
-    c.query_drop(insert).await.unwrap();
-    source.query_drop(insert).await.unwrap();
-    for sql in [
-        "SELECT * FROM above ORDER BY id",
-        "SELECT * FROM child ORDER BY id",
-        "SELECT * FROM log",
-        "SELECT f(4)",
-        "CALL p(1)",
-    ] {
-        assert_eq!(
-            rows(&mut c, sql).await,
-            rows(&mut source, sql).await,
-            "{sql}"
-        );
-    }
+    works_like_its_source(&mut c, &mut source).await;
 
     // Rules before the tables: the rows go where they say.
     c.query_drop("CREATE DATABASE dump_sharded").await.unwrap();

@@ -2,6 +2,7 @@
 //! SHARDWRIGHT_MYSQL=DIR and the feature mysql-server (`make test-mysql` does all three). Without the
 //! feature this is no test, so that nobody takes what was not run for a pass.
 
+mod dump;
 mod recovery;
 
 use crate::cluster::{connect, connect_as};

@@ -3,11 +3,12 @@
 # the system is left alone. MariaDB's packages are what Debian stable has, so this is for tests only.
 #   mysql.sh get DIR                 brings it
 #   mysql.sh start DIR DATA PORT [OPTION...]   starts one (root without password, loopback), prints its pid
+#   mysql.sh client DIR PROGRAM [ARGUMENT...]  runs mysql or mysqldump
 set -euo pipefail
 
 get() {
   local dir; mkdir -p "$1"; dir=$(cd "$1" && pwd)
-  [ -e "$dir/complete" ] && return
+  [ -e "$dir/complete" ] && [ -e "$dir/root/usr/bin/mysqldump" ] && return
   mkdir -p "$dir"/apt/{lists,archives}/partial "$dir/apt/state" "$dir/root"
   : >"$dir/apt/status"
   local from
@@ -19,7 +20,7 @@ get() {
     -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o APT::Install-Recommends=false
     -o Debug::NoLocking=true -o APT::Keep-Downloaded-Packages=true -o APT::Sandbox::User=root)
   "${apt[@]}" update
-  "${apt[@]}" -y --download-only install mysql-server-core >/dev/null
+  "${apt[@]}" -y --download-only install mysql-server-core mysql-client-core >/dev/null
   local package
   for package in "$dir"/apt/archives/*.deb; do dpkg -x "$package" "$dir/root"; done
   touch "$dir/complete"
@@ -38,6 +39,12 @@ start() {
     --mysqlx=OFF --innodb-redo-log-capacity=16M --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &
   for _ in $(seq 600); do [ -s "$data.pid" ] && break; sleep 0.1; done
   cat "$data.pid"
+}
+
+client() {
+  local root=$1/root
+  exec "$root/usr/lib64/ld-linux-x86-64.so.2" --library-path "$root/usr/lib/x86_64-linux-gnu" \
+    "$root/usr/bin/$2" --no-defaults "${@:3}"
 }
 
 "$@"
