@@ -11,14 +11,10 @@ use crate::session::waiting::unless_ended;
 use catalog::{ShardId, Table, TableName};
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
-use sql::ident::{quote_name, quote_qualified, quote_string};
 use wire::reply::ErrPacket;
 
 /// Larger tables are not copied for it: what shards have done is put back then (`put_back.rs`).
 const COPY_BYTES_MAX: u64 = 1 << 30;
-
-/// The copy's name until it takes the table's own, which it hides on its connection.
-const COPY: &str = "shardwright rehearsal";
 
 /// Words of changes that rows can forbid.
 const OF_ROWS: [&str; 9] = [
@@ -39,10 +35,6 @@ pub(super) fn is_of_rows(err: &ErrPacket) -> bool {
     /// Those without a class of their own.
     const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
-}
-
-fn quoted(name: &TableName) -> String {
-    quote_qualified(&name.database, &name.table)
 }
 
 pub(super) fn depends_on_rows(run: Run<'_>) -> bool {
@@ -105,7 +97,12 @@ impl Change<'_> {
         if !keys.is_empty() && checked.is_none_or(is_on) {
             let mut conn = self.connect_strongest(shard).await?;
             for key in keys {
-                if has_orphans(&mut conn, &table.name, key).await? {
+                let database = key.table.database.as_deref();
+                let database = database.unwrap_or(&table.name.database);
+                let parent = TableName::new(database, key.table.name.clone());
+                let orphans =
+                    conn.has_orphans((&table.name, &key.columns), (&parent, &key.referred));
+                if orphans.await? {
                     return Ok(true);
                 }
             }
@@ -120,7 +117,7 @@ impl Change<'_> {
         };
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
-        if !copy(&mut conn, table).await? {
+        if !conn.hide_by_copy(table, COPY_BYTES_MAX).await? {
             return Ok(false);
         }
         let (settings, database) = (
@@ -133,78 +130,4 @@ impl Change<'_> {
             other => other.map(|_| false),
         }
     }
-}
-
-/// True if a row refers to none.
-async fn has_orphans(
-    conn: &mut ServerConn,
-    name: &TableName,
-    key: &ForeignKeyClause,
-) -> Result<bool, ShardError> {
-    let database = key.table.database.as_deref().unwrap_or(&name.database);
-    let target = quoted(&TableName::new(database, key.table.name.clone()));
-    let columns: Vec<_> = key.columns.iter().map(|c| quote_name(c)).collect();
-    let pairs = columns.iter().zip(&key.referred);
-    let equal: Vec<_> = pairs
-        .map(|(c, r)| format!("p.{} = c.{c}", quote_name(r)))
-        .collect();
-    if equal.is_empty() {
-        return Ok(false);
-    }
-    let set: Vec<_> = columns
-        .iter()
-        .map(|c| format!("c.{c} IS NOT NULL AND "))
-        .collect();
-    let sql = format!(
-        "SELECT 1 FROM {} c WHERE {}NOT EXISTS (SELECT 1 FROM {target} p WHERE {}) LIMIT 1",
-        quoted(name),
-        set.concat(),
-        equal.join(" AND ")
-    );
-    has_rows(conn, &sql).await
-}
-
-async fn has_rows(conn: &mut ServerConn, sql: &str) -> Result<bool, ShardError> {
-    let answer = conn.run(sql).await?;
-    let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
-    Ok(!rows.is_empty())
-}
-
-/// Puts a copy in front of the table on this connection, which ends with it; false if it is too large,
-/// or would be written to the binary log.
-async fn copy(conn: &mut ServerConn, table: &Table) -> Result<bool, ShardError> {
-    let name = &table.name;
-    let sql = format!(
-        "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} \
-         AND DATA_LENGTH <= {COPY_BYTES_MAX}",
-        quote_string(&name.database, false),
-        quote_string(&name.table, false)
-    );
-    // Replicas would make the copy too, where the binary log has statements.
-    if conn.logs_temporary_tables().await? || !has_rows(conn, &sql).await? {
-        return Ok(false);
-    }
-    let copy = quoted(&TableName::new(&name.database, COPY));
-    let columns = table
-        .definition
-        .columns
-        .iter()
-        .filter(|c| c.generated.is_none());
-    let columns: Vec<_> = columns.map(|c| quote_name(&c.name)).collect();
-    let columns = columns.join(", ");
-    for sql in [
-        format!("CREATE TEMPORARY TABLE {copy} LIKE {}", quoted(name)),
-        "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED".to_string(),
-        // Rows that are there may be such as nobody could insert today.
-        "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'".to_string(),
-        format!(
-            "INSERT INTO {copy} ({columns}) SELECT {columns} FROM {}",
-            quoted(name)
-        ),
-        "SET SESSION sql_mode = DEFAULT".to_string(),
-        format!("ALTER TABLE {copy} RENAME TO {}", quoted(name)),
-    ] {
-        conn.run(&sql).await?;
-    }
-    Ok(true)
 }

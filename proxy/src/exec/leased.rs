@@ -194,13 +194,22 @@ pub(crate) async fn ask(
     shard: ShardId,
     sql: &str,
 ) -> Result<ServerAnswer, ShardError> {
+    ask_by(s, shard, async |conn| conn.run(sql).await).await
+}
+
+/// The same for a verb of the server.
+pub(crate) async fn ask_by<T>(
+    s: &mut Session,
+    shard: ShardId,
+    verb: impl AsyncFnOnce(&mut shard::ServerConn) -> Result<T, ShardError>,
+) -> Result<T, ShardError> {
     let (io, info) = (&s.io, &s.client.info);
     let lost = || ShardError::from(AvailabilityError::Disconnected);
     let branch = s.branches.get(shard).ok_or_else(lost)?;
     let login = branch.lease.login();
     let conn = branch.conn()?;
     let ending = Ending::with_client(login, conn.thread_id);
-    ending.waits(io, info, conn.run(sql)).await
+    ending.waits(io, info, verb(conn)).await
 }
 
 /// The rows of such a statement that changes nothing, as texts; the connection is taken if there is none.

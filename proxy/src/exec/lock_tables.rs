@@ -29,7 +29,7 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
             String::from_utf8_lossy(run.text.get(range.clone()).unwrap_or_default()).into_owned()
         };
         let list: Vec<String> = tables.iter().map(|t| text(&t.range)).collect();
-        let sql = format!("LOCK TABLES {} {}", list.join(", "), text(&lock.tail));
+        let tail = text(&lock.tail);
         let usual = std::mem::replace(&mut s.client.class.account, account);
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false).await;
         s.client.class.account = usual;
@@ -37,7 +37,10 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
             Ok(branch) => branch.pins.locked_tables = true,
             Err(stop) => return unlock_all(s).await.and(Err(stop)),
         }
-        if let Err(e) = leased::ask(s, shard, &sql).await {
+        let locked = leased::ask_by(s, shard, async |c| {
+            c.lock_tables_as_written(&list, &tail).await
+        });
+        if let Err(e) = locked.await {
             let stop = s.branches.abort_unless_server(e).await;
             unlock_all(s).await?;
             return Err(stop);

@@ -8,8 +8,8 @@ use catalog::{Catalog, ShardId, TableName};
 use futures_util::future::try_join_all;
 use router::Refusal;
 use router::sizes::{SIZE_COLUMNS, TotalSizes, with_totals};
+use shard::{ServerConn, ShardError};
 use sql::Lexed;
-use sql::ident::quote_string;
 use std::collections::BTreeSet;
 
 /// Runs a query on information_schema.TABLES that may show the sizes of these tables.
@@ -23,11 +23,7 @@ pub(super) async fn run(
     if totals.is_empty() {
         return leased::run(s, shard, None, run).await;
     }
-    let columns = ask(s, shard, "SHOW COLUMNS FROM information_schema.TABLES").await?;
-    let columns: Vec<String> = columns
-        .into_iter()
-        .filter_map(|row| row.into_iter().next())
-        .collect();
+    let columns = ask(s, shard, async |conn| conn.columns_about_tables().await).await?;
     let flavor = s.worker.flavor.get();
     let text = session_values::replace(s, run.text, &run.lexed.tokens);
     let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
@@ -51,31 +47,20 @@ pub(crate) async fn totals(
             .and_then(|t| t.sharding());
         sharding.map_or(&[][..], |s| s.shards())
     };
-    let sharded = || tables.iter().filter(|t| !shards_of(t).is_empty());
-    let raw = s.worker.default_mode().0.no_backslash_escapes;
-    let list = |part: fn(&TableName) -> &str| {
-        let names: BTreeSet<String> = sharded().map(|t| quote_string(part(t), raw)).collect();
-        Vec::from_iter(names).join(", ")
-    };
-    let sql = format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME, {} FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA IN ({}) AND TABLE_NAME IN ({})",
-        SIZE_COLUMNS.map(|c| c.0).join(", "),
-        list(|t| &t.database),
-        list(|t| &t.table),
+    let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));
+    let (raw, columns) = (
+        s.worker.default_mode().0.no_backslash_escapes,
+        SIZE_COLUMNS.map(|c| c.0),
     );
-    let shards: BTreeSet<ShardId> = sharded().flat_map(shards_of).copied().collect();
-    let asked = try_join_all(shards.iter().map(|shard| ask(s, *shard, &sql)));
+    let shards: BTreeSet<ShardId> = sharded.iter().flat_map(|t| shards_of(t)).copied().collect();
+    let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, &columns, raw).await;
+    let asked = try_join_all(shards.iter().map(|shard| ask(s, *shard, &sizes)));
     let mut totals = TotalSizes::new();
     for (shard, rows) in shards.iter().zip(asked.await?) {
-        for row in rows {
-            let [database, table, sizes @ ..] = &row[..] else {
-                continue;
-            };
-            let name = TableName::new(database, table);
+        for (name, sizes) in rows {
             if shards_of(&name).contains(shard) {
                 for (sum, size) in totals.entry(name).or_default().iter_mut().zip(sizes) {
-                    *sum = sum.saturating_add(size.parse().unwrap_or(0));
+                    *sum = sum.saturating_add(size);
                 }
             }
         }
@@ -83,14 +68,17 @@ pub(crate) async fn totals(
     Ok(totals)
 }
 
-async fn ask(s: &Session, shard: ShardId, sql: &str) -> Result<Vec<Vec<String>>, Stop> {
+async fn ask<T>(
+    s: &Session,
+    shard: ShardId,
+    verb: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+) -> Result<T, Stop> {
     let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
     let asking = async {
         let mut lease = pool.lease(s.client.class, fresh, None).await?;
         let conn = lease.conn()?;
         conn.plan_session(fresh, None);
-        let answer = conn.run(sql).await?;
-        answer.text_rows().map_err(|e| conn.broken(e))
+        verb(conn).await
     };
     Ok(unless_ended(&s.worker, &s.io, &s.client.info, asking).await??)
 }

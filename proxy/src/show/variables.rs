@@ -23,19 +23,22 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
         .iter()
         .any(|row| row.first().is_some_and(is_tracking))
     {
-        let sql = format!("SHOW GLOBAL VARIABLES LIKE '{TRACKING}%'");
-        for default in leased::ask_rows(s, shard, &sql).await?.rows {
-            let shown = set.rows.iter_mut().find(|r| r.first() == default.first());
-            if let (Some([_, value]), [Some(name), default]) =
-                (shown.map(|r| &mut r[..]), &default[..])
-            {
+        let defaults = leased::ask_by(s, shard, async |conn| conn.shown_globals(TRACKING).await);
+        let defaults = match defaults.await {
+            Ok(defaults) => defaults,
+            Err(e) => return Err(s.branches.abort_unless_server(e).await),
+        };
+        for (name, default) in defaults {
+            let mut rows = set.rows.iter_mut();
+            let shown = rows.find(|r| r.first().is_some_and(|n| n.as_ref() == Some(&name)));
+            if let Some([_, value]) = shown.map(|r| &mut r[..]) {
                 *value = s
                     .client
                     .settings
                     .all
-                    .get(name)
+                    .get(&name)
                     .map(written)
-                    .or(default.clone());
+                    .or(Some(default));
             }
         }
     }

@@ -61,7 +61,7 @@ impl ServerConn {
         Ok(answer?.number().unwrap_or(1))
     }
 
-    async fn cell_of(&mut self, sql: &str, column: usize) -> Result<String, ShardError> {
+    pub(super) async fn cell_of(&mut self, sql: &str, column: usize) -> Result<String, ShardError> {
         let row = self.rows_of(sql).await?.into_iter().next();
         Ok(row
             .and_then(|r| r.into_iter().nth(column))

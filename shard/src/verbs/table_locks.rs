@@ -10,7 +10,16 @@ impl ServerConn {
     pub async fn lock_tables(&mut self, tables: &[TableName]) -> Result<(), ShardError> {
         let lock = |t: &TableName| format!("{} WRITE", quote_qualified(&t.database, &t.table));
         let locks: Vec<_> = tables.iter().map(lock).collect();
-        self.run(&format!("LOCK TABLES {}", locks.join(", ")))
+        self.lock_tables_as_written(&locks, "").await
+    }
+
+    /// The same for tables with their aliases and kinds of locks, and what a client wrote behind them.
+    pub async fn lock_tables_as_written(
+        &mut self,
+        locks: &[String],
+        tail: &str,
+    ) -> Result<(), ShardError> {
+        self.run(format!("LOCK TABLES {} {tail}", locks.join(", ")).trim_end())
             .await
             .map(drop)
     }

@@ -2,7 +2,7 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use sql::ident::quote_name;
+use sql::ident::{quote_name, quote_string};
 use sql::user_variable::one_spelling;
 
 /// All that a connection has, on MariaDB.
@@ -23,6 +23,39 @@ impl ServerConn {
             .filter_map(|r| r.first())
             .map(|n| one_spelling(n));
         Ok(names.filter(|n| !n.starts_with("shardwright_")).collect())
+    }
+
+    /// What sessions begin with; `name` is a word.
+    pub async fn global_variable(&mut self, name: &str) -> Result<String, ShardError> {
+        self.cell_of(&format!("SELECT @@global.{name}"), 0).await
+    }
+
+    /// Names and values of the global variables whose names begin with a word, as SHOW writes them.
+    pub async fn shown_globals(
+        &mut self,
+        prefix: &str,
+    ) -> Result<Vec<(String, String)>, ShardError> {
+        self.pairs_of(&format!("SHOW GLOBAL VARIABLES LIKE '{prefix}%'"))
+            .await
+    }
+
+    /// The same of the session's with these names. `raw` is the connection's NO_BACKSLASH_ESCAPES.
+    pub async fn shown_variables(
+        &mut self,
+        names: &[String],
+        raw: bool,
+    ) -> Result<Vec<(String, String)>, ShardError> {
+        let names = Vec::from_iter(names.iter().map(|n| quote_string(n, raw))).join(", ");
+        self.pairs_of(&format!(
+            "SHOW SESSION VARIABLES WHERE Variable_name IN ({names})"
+        ))
+        .await
+    }
+
+    async fn pairs_of(&mut self, sql: &str) -> Result<Vec<(String, String)>, ShardError> {
+        let rows = self.rows_of(sql).await?.into_iter();
+        let pairs = rows.filter_map(|row| Some(<[String; 2]>::try_from(row).ok()?.into()));
+        Ok(pairs.collect())
     }
 
     /// Takes the value of a user variable away that the proxy has used.

@@ -4,7 +4,6 @@
 use crate::exec::{Run, default_shard, leased};
 use crate::session::settings::is_on;
 use crate::session::{Session, Stop};
-use errors::AvailabilityError;
 use shard::Settings;
 
 const ISOLATION: [&str; 2] = ["tx_isolation", "transaction_isolation"];
@@ -49,9 +48,5 @@ async fn of_server(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, 
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
-    let answer = leased::ask(s, shard, &format!("SELECT @@global.{name}")).await?;
-    let rows = answer.text_rows().unwrap_or_default();
-    let level = rows.into_iter().next().and_then(|r| r.into_iter().next());
-    let shard = || run.catalog.shard_name(shard).to_string();
-    level.ok_or_else(|| AvailabilityError::ConnectionLost { shard: shard() }.into())
+    Ok(leased::ask_by(s, shard, async |conn| conn.global_variable(name).await).await?)
 }

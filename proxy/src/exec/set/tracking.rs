@@ -7,7 +7,6 @@ use crate::session::settings::SessionSettings;
 use crate::session::{Session, Stop};
 use errors::SettingError;
 use shard::Settings;
-use sql::ident::quote_string;
 use sql::set::{Assignment, SetTarget};
 use wire::caps::CLIENT_SESSION_TRACK;
 use wire::session_state::StateEntry;
@@ -124,21 +123,15 @@ async fn shown(
     let held = s.branches.iter().next().map(|b| b.shard);
     let shard = held.unwrap_or_else(|| any_shard(&s.branches, run.catalog, s.client.info.id));
     let raw = s.client.settings.mode.no_backslash_escapes;
-    let names: Vec<String> = names.iter().map(|n| quote_string(n, raw)).collect();
-    let sql = format!(
-        "SHOW SESSION VARIABLES WHERE Variable_name IN ({})",
-        names.join(", ")
-    );
     s.branches
         .acquire_to_read(&s.worker, &s.client, shard, false)
         .await?;
-    let answer = leased::ask(s, shard, &sql).await;
-    let conn = s.branches.held(shard)?.conn()?;
-    match answer.and_then(|a| a.text_rows().map_err(|e| conn.broken(e))) {
-        Ok(rows) => Ok(rows
-            .into_iter()
-            .filter_map(|row| Some(<[String; 2]>::try_from(row).ok()?.into()))
-            .collect()),
+    match leased::ask_by(s, shard, async |conn| {
+        conn.shown_variables(names, raw).await
+    })
+    .await
+    {
+        Ok(pairs) => Ok(pairs),
         Err(e) => Err(s.branches.abort_unless_server(e).await),
     }
 }

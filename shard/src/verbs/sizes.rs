@@ -1,0 +1,46 @@
+//! What information_schema.TABLES says of the sizes of tables.
+
+use crate::conn::ServerConn;
+use crate::error::ShardError;
+use catalog::TableName;
+use sql::ident::quote_string;
+use std::collections::BTreeSet;
+
+impl ServerConn {
+    /// The columns of information_schema.TABLES, which differ between versions.
+    pub async fn columns_about_tables(&mut self) -> Result<Vec<String>, ShardError> {
+        let sql = "SHOW COLUMNS FROM information_schema.TABLES";
+        let rows = self.rows_of(sql).await?.into_iter();
+        Ok(rows.filter_map(|row| row.into_iter().next()).collect())
+    }
+
+    /// The numbers in some of them, 0 for NULL, for those of `tables` that the account sees there. `raw` is the
+    /// connection's NO_BACKSLASH_ESCAPES.
+    pub async fn sizes_of(
+        &mut self,
+        tables: &[&TableName],
+        columns: &[&str],
+        raw: bool,
+    ) -> Result<Vec<(TableName, Vec<u64>)>, ShardError> {
+        let list = |part: fn(&TableName) -> &str| {
+            let names = BTreeSet::from_iter(tables.iter().map(|t| quote_string(part(t), raw)));
+            Vec::from_iter(names).join(", ")
+        };
+        let sql = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, {} FROM information_schema.TABLES \
+             WHERE TABLE_SCHEMA IN ({}) AND TABLE_NAME IN ({})",
+            columns.join(", "),
+            list(|t| &t.database),
+            list(|t| &t.table),
+        );
+        let sizes = |row: Vec<String>| {
+            let [database, table, sizes @ ..] = &row[..] else {
+                return None;
+            };
+            let sizes = sizes.iter().map(|n| n.parse().unwrap_or(0)).collect();
+            Some((TableName::new(database, table), sizes))
+        };
+        let rows = self.rows_of(&sql).await?.into_iter().filter_map(sizes);
+        Ok(rows.filter(|(name, _)| tables.contains(&name)).collect())
+    }
+}
