@@ -207,8 +207,8 @@ fn traits_of(
     traits.clock |= calls != StoredCalls::Unknown;
     traits.non_deterministic |= calls == StoredCalls::OnCopies;
     traits.last_value |= ctx.mode.foreign_grammar && crate::traits::has_currval(text, tokens);
-    if ctx.database.is_none() {
-        // DATABASE() may not be what a connection would say.
+    if ctx.in_own {
+        // DATABASE() is not what a connection would say.
         traits.session_values |= virtual_tables::asks_for_current(text, tokens);
     }
     if names.information_schema {

@@ -206,9 +206,10 @@ pub fn called(text: &[u8], tokens: &[Token]) -> Vec<(Option<String>, String)> {
 /// False if a word that is not reserved is a name, by what stands around it. A statement can begin behind
 /// nearly anything: the header of a routine, or the conditions of a handler.
 fn may_be_verb(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    const BEFORE_NAME: [&str; 13] = [
-        "SELECT", "DISTINCT", "BY", "FROM", "JOIN", "INTO", "UPDATE", "DECLARE", "WHERE", "AND",
-        "OR", "ON", "CALL",
+    const BEFORE_NAME: [&str; 22] = [
+        "IN", "OUT", "INOUT", "WHILE", "UNTIL", "CASE", "WHEN", "IF", "RETURN", "SELECT",
+        "DISTINCT", "BY", "FROM", "JOIN", "INTO", "UPDATE", "DECLARE", "WHERE", "AND", "OR", "ON",
+        "CALL",
     ];
     const BEHIND_NAME: [&str; 14] = [
         "FROM", "AS", "IS", "IN", "INTO", "THEN", "ELSE", "WHEN", "AND", "OR", "WHERE", "LIKE",
@@ -392,6 +393,7 @@ mod tests {
             "create function f() returns int return truncate(1.5, 1)",
             "create procedure p() select t.`create`, truncate(a, 1) from t",
             "alter event e rename to f",
+            "create procedure p(in execute bool, out truncate int) while execute do select 1; end while",
             "create procedure p(execute int) begin declare truncate int; select execute e; end",
             "drop procedure if exists p",
             "create trigger g before insert on t for each row set new.a = truncate (new.a, 1)",

@@ -114,9 +114,9 @@ fn integer_key(keys: &[String], columns: &[String]) -> Option<Vec<usize>> {
     names.split(',').map(place).collect()
 }
 
-/// Makes one for a view from the rows of SHOW FULL COLUMNS.
+/// Makes one for a view from the rows of SHOW FULL COLUMNS, and the names of texts that are JSON.
 pub fn shadow_of_view(
-    rows: &[Vec<String>],
+    (rows, json): (&[Vec<String>], &[String]),
     database: &str,
     table: &str,
     keeps: impl Fn(&str) -> bool,
@@ -152,7 +152,13 @@ pub fn shadow_of_view(
             _ => "",
         };
         let name_quoted = quote_name(name);
-        parts.push(format!("{name_quoted} {kind}{collation}{null}{default}"));
+        let check = match json.contains(name) {
+            true => format!(" CHECK (json_valid({name_quoted}))"),
+            false => String::new(),
+        };
+        parts.push(format!(
+            "{name_quoted} {kind}{collation}{null}{default}{check}"
+        ));
         columns.push(name.clone());
     }
     let (db, name) = (quote_name(database), quote_name(table));

@@ -49,3 +49,30 @@ SET @a = (@assigned := 'by a value'), time_zone = 'nowhere'
 SELECT @assigned
 SET @a = assigns('by a function'), time_zone = 'nowhere'
 SELECT @assigned
+SET @old = 0
+INSERT INTO t VALUES (1, 0), (1, 0) ON DUPLICATE KEY UPDATE a = (@old := a) + 1
+SELECT @old
+INSERT INTO t VALUES (3, 0) ON DUPLICATE KEY UPDATE a = (@old := 13)
+SET @old = 0
+SELECT @old
+INSERT INTO t VALUES (3, @old := 14)
+SELECT @old
+INSERT INTO t VALUES (1, @old := 15)
+SELECT @old
+-- What SHOW COLUMNS does not say of a view
+CREATE TABLE doc (id INT PRIMARY KEY, j JSON, s TEXT) COMMENT 'shard by hash(id)'
+INSERT INTO doc VALUES (1, '{"a": 1}', '[1]'), (2, '[1]', 'x'), (3, '2', NULL)
+CREATE VIEW vd AS SELECT id, j, s, JSON_OBJECT('id', id) o FROM doc
+SELECT JSON_ARRAYAGG(j ORDER BY id), JSON_ARRAYAGG(s ORDER BY id), JSON_ARRAYAGG(o ORDER BY id) FROM vd
+CREATE VIEW vt AS SELECT id, a FROM t
+SET sql_select_limit = 1
+SELECT /* any join order */ vt.a, sv.n FROM vt JOIN sv ON sv.n = vt.id WHERE sv.id = 1
+-- Answers that do not say LAST_INSERT_ID()
+DO LAST_INSERT_ID(7)
+SELECT LAST_INSERT_ID()
+DELETE FROM t WHERE id = 8 AND LAST_INSERT_ID(a)
+SELECT LAST_INSERT_ID()
+SELECT LAST_INSERT_ID(9) INTO @id
+SELECT LAST_INSERT_ID()
+UPDATE t SET a = LAST_INSERT_ID(0) WHERE id = 7
+SELECT LAST_INSERT_ID()

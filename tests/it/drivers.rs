@@ -331,6 +331,29 @@ fn bulk(rows: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[tokio::test]
+async fn ids_that_a_bulk_gives_are_not_generated_ones() {
+    tables("bulk_ids").await;
+    let able = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
+    let talk = move |r: &mut Raw, said: &mut Vec<Packets>| {
+        let create = "CREATE TABLE bulk_ids.t (id INT AUTO_INCREMENT PRIMARY KEY, b TEXT) \
+                      COMMENT 'shard by hash(id)'";
+        for text in [create, "DO LAST_INSERT_ID(7)"] {
+            r.send(0, &query(text));
+            r.answer(Expect::Result, able);
+        }
+        r.send(0, &prepare("INSERT INTO bulk_ids.t VALUES (?, ?)"));
+        r.answer(Expect::Prepare, able);
+        r.send(0, &bulk(&[row(50, None), row(51, None)]));
+        said.push(r.answer(Expect::Result, able));
+        r.send(0, &query("SELECT LAST_INSERT_ID()"));
+        let packets = r.answer(Expect::Result, able);
+        said.push(vec![packets[packets.len() - 2].clone()]);
+    };
+    let said = tokio::task::spawn_blocking(move || same(able, talk));
+    said.await.unwrap();
+}
+
+#[tokio::test]
 async fn a_bulk_is_one_statement_wherever_its_rows_go() {
     tables("bulk").await;
     let talk = |r: &mut Raw, said: &mut Vec<Packets>| {

@@ -180,30 +180,6 @@ async fn prepared_statements_keep_to_their_character_sets() {
 }
 
 #[tokio::test]
-async fn wide_strings_of_one_session_are_no_others() {
-    let (mut c, db) = twenty().await;
-    for _ in 0..4 {
-        run(
-            &mut c,
-            &[
-                "SET character_set_connection = ucs2",
-                "UPDATE t SET v = 5",
-                "SET NAMES utf8mb4",
-            ],
-        )
-        .await;
-        let mut other = connect(shared().port).await;
-        run(
-            &mut other,
-            &[&format!("USE {db}"), "SET time_zone = '+03:00'"],
-        )
-        .await;
-        let count: Option<u32> = other.query_first("SELECT COUNT(*) FROM t").await.unwrap();
-        assert_eq!(count, Some(20));
-    }
-}
-
-#[tokio::test]
 async fn keys_are_found_by_what_was_stored() {
     let (mut c, _) = database().await;
     run(

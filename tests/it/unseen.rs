@@ -41,12 +41,25 @@ async fn what_would_misplace_rows_is_refused() {
         "CREATE PROCEDURE p() SQL SECURITY INVOKER EXECUTE s",
         "CREATE PROCEDURE p() COMMENT 'x' TRUNCATE o",
         "CREATE PROCEDURE p() UPDATE o JOIN (SELECT 1 x) d JOIN r SET r.n = 1",
+        "ALTER TABLE t DROP t.id",
+        "ALTER IGNORE TABLE t MODIFY COLUMN .t.id TINYINT",
+        "ALTER TABLE t CHANGE t.id j INT",
+        "ALTER TABLE t ADD x SERIAL",
+        "ALTER TABLE t ADD (y INT, x SERIAL)",
+        "ALTER TABLE t ADD x INT SERIAL DEFAULT VALUE",
+        "ALTER TABLE t MODIFY a SERIAL",
+        "ALTER TABLE t DROP PRIMARY KEY, MODIFY a INT KEY",
+        "ALTER TABLE r ADD f INT DEFAULT (@@server_id)",
         "SET character_set_connection = utf16",
         "SET collation_connection = utf32_bin",
         "SELECT v FROM calls JOIN t USING (id)",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }
+    // None of them was done, or has left a job behind.
+    let columns =
+        "ALTER TABLE t ADD serial INT AFTER a, ADD x INT AFTER serial, ADD KEY serial (x)";
+    c.query_drop(columns).await.unwrap();
     let by_second_name = "UPDATE t SET a = 0 WHERE _rowid = 2";
     c.query_drop(by_second_name).await.unwrap();
     assert_eq!(c.affected_rows(), 1);
@@ -66,6 +79,23 @@ async fn what_is_explained_leaves_its_variables_to_its_own_session() {
         let read = c.query_first("SELECT @explained").await.unwrap();
         assert_eq!(read, Some(Some(value.to_string())), "{sql}");
     }
+}
+
+#[tokio::test]
+async fn what_was_prepared_without_a_database_runs_in_any() {
+    let (mut c, db) = tables().await;
+    c.query_drop("CREATE PROCEDURE p() DO 1").await.unwrap();
+    let mut c = connect(shared().port).await;
+    c.query_drop("PREPARE s FROM 'SELECT DATABASE()'")
+        .await
+        .unwrap();
+    let call = c.prep(format!("CALL {db}.p()")).await.unwrap();
+    let begin = format!("USE {db}; BEGIN; SELECT * FROM o");
+    c.query_drop(begin).await.unwrap();
+    c.exec_drop(call, ()).await.unwrap();
+    let set = "SET @a = not?, @b = (SELECT id FROM o ORDER BY id LIMIT ?)";
+    c.exec_drop(set, (1, "1")).await.unwrap();
+    assert_eq!(c.query_first("SELECT @a, @b").await.unwrap(), Some((0, 1)));
 }
 
 #[tokio::test]

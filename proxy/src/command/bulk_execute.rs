@@ -92,7 +92,7 @@ async fn on_one_shard(
         rows: rows.to_vec(),
     }));
     s.branches.may_change = plan.changes.clone();
-    let done = leased::exchange(s, shard, &request, plan.traits, Default::default()).await;
+    let done = leased::write(s, shard, (&request, Default::default()), run).await;
     s.branches.may_change = Default::default();
     let outcome = done?.0;
     if let (Some(moving), None) = (&plan.moving, &outcome.error) {
@@ -107,7 +107,10 @@ struct Sum {
     rows: u64,
     affected: u64,
     duplicates: u64,
-    insert_id: u64,
+    /// The first id that was generated.
+    generated_id: Option<u64>,
+    /// That of the last row, which a server says where it has generated none.
+    last_id: u64,
     warnings: u16,
     info: Vec<u8>,
     diagnostics: Diagnostics,
@@ -222,9 +225,8 @@ impl Sum {
         self.affected += ok.affected_rows;
         self.duplicates += u64::from(ok.affected_rows != 1);
         self.info = add_info(&self.info, &ok.info);
-        if self.insert_id == 0 {
-            self.insert_id = ok.last_insert_id;
-        }
+        self.generated_id = self.generated_id.or(outcome.insert_id);
+        self.last_id = ok.last_insert_id;
         match outcome.conditions {
             Conditions::Known(d) => {
                 self.warnings = self.warnings.saturating_add(d.count() as u16);
@@ -251,7 +253,7 @@ fn answer(s: &mut Session, sum: Sum, plan: &CachedPlan) -> Outcome {
     };
     let ok = OkPacket {
         affected_rows: sum.affected,
-        last_insert_id: sum.insert_id,
+        last_insert_id: sum.generated_id.unwrap_or(sum.last_id),
         warnings: sum.warnings,
         info,
         ..Default::default()
@@ -260,7 +262,7 @@ fn answer(s: &mut Session, sum: Sum, plan: &CachedPlan) -> Outcome {
     Outcome {
         path: Path::Several,
         row_count: Some(sum.affected as i64),
-        insert_id: Some(sum.insert_id).filter(|id| *id != 0),
+        insert_id: sum.generated_id,
         conditions: sum.diagnostics.into(),
         shards: sum.shards,
         ..Outcome::quiet()

@@ -43,6 +43,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
     if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {
         exec::temporary::authorize_own(s, run, refused).await?;
     }
+    exec::admission::check_databases_left(s, run)?;
     let prepared = definition(s, run, false).await?;
     let id = s.client.statements.next_id();
     s.client.statements.put(ClientStatement {

@@ -58,8 +58,10 @@ pub(crate) fn check_conditions(worker: &Worker, changes: &MayChange) -> Result<(
 }
 
 /// Refuses a statement to which a server would give tables or routines of a database that it has left.
-fn check_databases_left(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
-    if matches!(run.plan.statement, Statement::Use(..)) {
+pub(crate) fn check_databases_left(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+    let database = &s.client.database;
+    let has_one = database.on_servers().is_some() || database.is_own();
+    if has_one || matches!(run.plan.statement, Statement::Use(..)) {
         return Ok(());
     }
     for left in &s.branches.databases_left(&s.client) {
@@ -77,7 +79,8 @@ async fn planned(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Don
         Box::pin(temporary::authorize_own(s, run, refused)).await?;
     }
     check_conditions(&s.worker, &run.plan.changes)?;
-    if s.client.database.on_servers().is_none() && !s.client.database.is_own() {
+    // What was prepared without a database was looked at then.
+    if run.bound.is_none() {
         check_databases_left(s, run)?;
     }
     admit(s, run)?;

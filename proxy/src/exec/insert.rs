@@ -39,7 +39,10 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 insert_id: route.insert_id,
                 ..Default::default()
             };
-            leased::exchange(s, *shard, request, run.plan.traits, options).await?
+            leased::write(s, *shard, (request, options), run).await?
+        }
+        _ if run.plan.traits.writes_user_variables => {
+            return Err(errors::WriteError::UserVariables.into());
         }
         _ => {
             let write = Write {

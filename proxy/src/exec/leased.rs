@@ -37,7 +37,31 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: 
     run_request(s, shard, (request, pin), run).await
 }
 
-/// The same for a request that stands for the statement.
+/// Exchanges a request that changes rows in place of the statement; the session has what it assigns.
+pub(crate) async fn write(
+    s: &mut Session,
+    shard: ShardId,
+    (request, options): (&Request, RelayOptions),
+    run: Run<'_>,
+) -> Result<(Outcome, Answered), Stop> {
+    let mut traits = run.plan.traits;
+    let writes = std::mem::take(&mut traits.writes_user_variables);
+    let done = exchange(s, shard, request, traits, options).await?;
+    if writes && !traits.stored_code {
+        Box::pin(take_assigned(s, shard, run)).await?;
+    }
+    Ok(done)
+}
+
+/// Also behind an error: what a statement has assigned by then stays.
+async fn take_assigned(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(), Stop> {
+    let in_transaction = s.branches.in_transaction();
+    let names = user_variables::named(run);
+    let taken = user_variables::take_over(s, shard, &names).await;
+    after_answer(s, in_transaction, taken).map(drop)
+}
+
+/// The same as [`run`] for a request that stands for the statement.
 pub(crate) async fn run_request(
     s: &mut Session,
     shard: ShardId,
@@ -71,10 +95,7 @@ pub(crate) async fn run_request(
                     .ran_alone(end.micros, end.bytes, end.warnings);
             }
             if assigned {
-                let in_transaction = s.branches.in_transaction();
-                let names = user_variables::named(run);
-                let taken = user_variables::take_over(s, shard, &names).await;
-                after_answer(s, in_transaction, taken)?;
+                take_assigned(s, shard, run).await?;
             }
             Ok(outcome)
         }
@@ -113,8 +134,10 @@ pub(super) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), Stop> {
 
 /// The statement as it is, or with the session's values in place of its functions.
 pub(super) fn request(s: &Session, run: Run<'_>) -> Request {
-    // DATABASE() is one where connections are in no database.
-    if !run.plan.traits.of_session() && s.client.database.unlike_servers().is_none() {
+    // DATABASE() is one where connections are in no database, or cannot leave one.
+    let database = &s.client.database;
+    let may_be_in_one = database.name().is_none() && !s.branches.are_unused();
+    if !run.plan.traits.of_session() && database.unlike_servers().is_none() && !may_be_in_one {
         return run.request();
     }
     let text = session_values::replace(s, run.text, &run.lexed.tokens);
@@ -417,6 +440,9 @@ pub(crate) async fn learn(s: &mut Session, shard: ShardId, end: RelayEnd, traits
     };
     outcome.shards.push(shard);
     if let Some(err) = end.err {
+        if let Some(branch) = s.branches.get(shard) {
+            branch.pins.user_variables |= traits.writes_user_variables;
+        }
         after_error(s, shard, err.code).await;
         outcome.error = Some(Box::new(err));
         if traits.stored_code
@@ -489,10 +515,11 @@ async fn after_error(s: &mut Session, shard: ShardId, code: u16) {
     s.branches.check_after_error(shard, autocommit).await;
 }
 
-/// Neither a result set nor the answer to LOAD DATA says LAST_INSERT_ID(), and an OK packet has ids that the
-/// statement gave too.
+/// Neither a result set nor the answer to DO, DELETE or LOAD DATA says LAST_INSERT_ID(), and an OK packet has
+/// ids that the statement gave too.
 fn is_id_unsure(traits: Traits, end: &RelayEnd) -> bool {
-    traits.gives_id || traits.sets_last_insert_id && end.ok.is_none()
+    let is_said = end.ok.as_ref().is_some_and(|ok| ok.last_insert_id != 0);
+    traits.gives_id || traits.sets_last_insert_id && !is_said
 }
 
 /// What a session learns behind code that its statement does not show.

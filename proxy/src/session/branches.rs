@@ -118,11 +118,8 @@ impl Branches {
         self.list.iter()
     }
 
-    /// The databases that connections are left in while the session has none on the shards: none can leave.
+    /// Databases other than the session's that its connections are in. They can change it, but not leave it.
     pub(crate) fn databases_left(&mut self, client: &ClientState) -> Vec<Rc<str>> {
-        if client.database.on_servers().is_some() {
-            return Vec::new();
-        }
         let conns = self.list.iter_mut().filter_map(|b| b.conn().ok());
         let left = conns.filter_map(|c| c.database.clone());
         left.filter(|d| Some(&**d) != client.database.name())

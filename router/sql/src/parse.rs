@@ -282,9 +282,11 @@ fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     if (is(b"UNIQUE") || is(b"DISTINCTROW")) && is_query() {
         return Some(Pt::make_keyword("DISTINCT"));
     }
-    let value = VALUES
-        .iter()
-        .find(|w| is(w) && !is_op(at + 1, Op::LParen))?;
+    // MySQL has columns of this name, and may assign one.
+    let role =
+        (!is_op(at + 1, Op::Eq) && !is_op(at + 1, Op::Assign)).then_some(&b"CURRENT_ROLE"[..]);
+    let mut values = VALUES.into_iter().chain(role);
+    let value = values.find(|w| is(w) && !is_op(at + 1, Op::LParen))?;
     Some(Pt::Word(Word {
         // No column has a name that ends in a space.
         value: format!("{} ", String::from_utf8_lossy(value)),

@@ -3,7 +3,7 @@
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
-use sql::ident::quote_string;
+use sql::ident::{quote_name, quote_string};
 
 impl ServerConn {
     /// The CREATE statement of a table, or of a temporary one that hides it.
@@ -41,6 +41,27 @@ impl ServerConn {
     ) -> Result<Vec<Vec<String>>, ShardError> {
         self.rows_of(&format!("SHOW FULL COLUMNS FROM {table}"))
             .await
+    }
+
+    /// Those among the text columns of a view that MariaDB takes for JSON, of which SHOW COLUMNS says nothing.
+    /// No row is read.
+    pub async fn json_columns(
+        &mut self,
+        view: &str,
+        texts: &[&str],
+    ) -> Result<Vec<String>, ShardError> {
+        if texts.is_empty() {
+            return Ok(Vec::new());
+        }
+        // An object stays one beside JSON, and becomes a string beside any other text.
+        let probe = |c: &&str| format!("JSON_ARRAY(COALESCE(v.{}, JSON_OBJECT()))", quote_name(c));
+        let probes = Vec::from_iter(texts.iter().map(probe)).join(", ");
+        let sql = format!(
+            "SELECT {probes} FROM (SELECT 1) AS one LEFT JOIN (SELECT * FROM {view} LIMIT 0) AS v ON TRUE"
+        );
+        let answers = self.rows_of(&sql).await?.into_iter().flatten();
+        let json = texts.iter().zip(answers).filter(|(_, a)| a == "[{}]");
+        Ok(json.map(|(c, _)| c.to_string()).collect())
     }
 
     /// The next AUTO_INCREMENT value of a table. A connection to MySQL is not used again.

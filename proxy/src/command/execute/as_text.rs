@@ -6,6 +6,7 @@ use crate::exec::{self, Run};
 use crate::session::{Done, Session, Stop};
 use crate::statement;
 use errors::PrepareError;
+use router::traits::is_word;
 use router::{Local, Plan, Refusal};
 use sql::ddl::Ddl;
 use sql::lexer::TokenKind;
@@ -33,10 +34,17 @@ pub(in crate::command) fn places(lexed: &Lexed) -> usize {
 pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &Bound<'_>) -> Done {
     let mode = s.client.settings.mode;
     let mut splices = Splices::default();
-    let places = run.lexed.tokens.iter();
-    let places = places.filter(|t| t.kind == TokenKind::Param);
-    for (n, place) in places.enumerate() {
-        splices.replace(place.range(), literal(bound, n, mode)?);
+    let tokens = &run.lexed.tokens;
+    let places = (1..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param);
+    for (n, at) in places.enumerate() {
+        let literal = literal(bound, n, mode)?;
+        let counts = [&b"LIMIT"[..], b"OFFSET"].map(|w| is_word(run.text, tokens[at - 1], w));
+        // Drivers that send every value as a text do so for a number of rows too.
+        let value = match &literal[..] {
+            [b'\'', digits @ .., b'\''] if counts.contains(&true) && is_number(digits) => digits,
+            literal => literal,
+        };
+        splices.replace(tokens[at].range(), [b" ", value, b" "].concat());
     }
     let text = splices.apply(run.text);
     let mut lexed = Lexed::default();

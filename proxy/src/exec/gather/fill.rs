@@ -214,7 +214,19 @@ async fn shadow_of(
         return shadow.map_err(|why| no_stand_in(name, why));
     }
     let rows = conn.column_definitions(&quoted(name)).await?;
-    Ok(shadow_of_view(&rows, &name.database, &name.table, keeps))
+    let may_be_json = |row: &&Vec<String>| {
+        let is_text =
+            matches!(&row[..], [c, _, collation, ..] if keeps(c) && collation.starts_with("utf8"));
+        is_text && flavor.mariadb
+    };
+    let texts = Vec::from_iter(rows.iter().filter(may_be_json).map(|row| &*row[0]));
+    let json = conn.json_columns(&quoted(name), &texts).await?;
+    Ok(shadow_of_view(
+        (&rows, &json),
+        &name.database,
+        &name.table,
+        keeps,
+    ))
 }
 
 /// Fills a table with what shards select, under the session's settings; gives the bytes, and the number of

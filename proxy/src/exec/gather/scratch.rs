@@ -23,6 +23,8 @@ pub(in crate::exec) fn copying_settings(mut settings: Settings) -> Settings {
     settings.set_names("utf8mb4", None);
     settings.set("sql_mode", "'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'");
     settings.set("time_zone", "'+00:00'");
+    // It would cut the answers of SHOW too.
+    settings.set("sql_select_limit", "DEFAULT");
     settings
 }
 
@@ -278,6 +280,7 @@ impl Scratch {
         let kept = VALUE_MODES.iter().filter(|m| mode.contains(**m));
         let kept: Vec<_> = kept.copied().collect();
         settings.set("sql_mode", &format!("'{}'", kept.join(",")));
+        settings.restore("check_constraint_checks", &copying);
         let conn = self.conn()?;
         conn.plan_session(&Rc::new(settings), client.database.on_servers());
         let insert = format!(

@@ -109,6 +109,7 @@ impl<'s> Sources<'s> {
         self.computing = computes.then(|| {
             let mut settings = (*self.client.settings.plain).clone();
             settings.set_names("utf8mb4", None);
+            settings.set("sql_select_limit", "DEFAULT");
             // Another value would end the read view.
             settings.restore("autocommit", &self.settings);
             self.worker.intern(settings)

@@ -133,12 +133,12 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         if !key.iter().any(|w| c.is_word(w)) {
             c.eat("COLUMN");
             c.eat_all(&["IF", "EXISTS"]);
-            out.extend(c.name().map(AlterAction::Column));
+            out.extend(column_name(&mut c).map(AlterAction::Column));
         }
     } else if c.eat("RENAME") {
         if c.eat("COLUMN") {
             c.eat_all(&["IF", "EXISTS"]);
-            out.extend(c.name().map(AlterAction::Column));
+            out.extend(column_name(&mut c).map(AlterAction::Column));
         } else if c.eat_one(&["INDEX", "KEY"]).is_none() {
             c.eat_one(&["TO", "AS"]);
             c.eat_op(Op::Eq);
@@ -163,7 +163,62 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
     out
 }
 
+/// The name of a column, which may have that of its table and database in front of it.
+fn column_name(c: &mut Cursor<'_>) -> Option<String> {
+    c.eat_op(Op::Dot);
+    let mut name = c.name()?;
+    while c.eat_op(Op::Dot) {
+        name = c.name()?;
+    }
+    Some(name)
+}
+
+/// The column that an action defines: the cursor is behind its name then.
+fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
+    const OTHERS: [&str; 10] = [
+        "UNIQUE",
+        "PRIMARY",
+        "KEY",
+        "INDEX",
+        "CONSTRAINT",
+        "FOREIGN",
+        "CHECK",
+        "FULLTEXT",
+        "SPATIAL",
+        "PARTITION",
+    ];
+    let verb = c.eat_one(&["ADD", "MODIFY", "CHANGE"])?;
+    if OTHERS.iter().any(|w| c.is_word(w)) {
+        return None;
+    }
+    c.eat("COLUMN");
+    c.eat_all(&["IF", "NOT", "EXISTS"]);
+    c.eat_all(&["IF", "EXISTS"]);
+    let name = column_name(c)?;
+    if verb == "CHANGE" {
+        column_name(c)?;
+    }
+    Some(name)
+}
+
+/// True if an action defines a column as SERIAL, which is AUTO_INCREMENT and UNIQUE.
+fn is_serial(mut c: Cursor<'_>, end: usize) -> bool {
+    let mut behind_name = c;
+    let mut found = defined_column(&mut behind_name).is_some() && behind_name.is_word("SERIAL");
+    while !found && c.index < end {
+        // ADD (a INT, b SERIAL)
+        let is_listed = (c.is_op(Op::LParen) || c.is_op(Op::Comma)) && c.is_word_at(2, "SERIAL");
+        found = is_listed
+            || c.is_word("SERIAL") && c.is_word_at(1, "DEFAULT") && c.is_word_at(2, "VALUE");
+        c.next();
+    }
+    found
+}
+
 fn new_ids(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    if c.is_word("ADD") && is_serial(c, end) {
+        return Some(AlterAction::NewIds);
+    }
     let mut adds = c.eat("ADD");
     while adds && c.index < end {
         if c.eat("AUTO_INCREMENT") {
@@ -176,12 +231,14 @@ fn new_ids(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
 
 /// UNIQUE or PRIMARY KEY within an action that adds or changes something.
 fn unique_key(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
-    let adds = c.eat_one(&["ADD", "MODIFY", "CHANGE"])?;
-    let mut column = None;
-    if adds != "ADD" || c.is_word("COLUMN") {
-        c.eat("COLUMN");
-        column = c.clone().name();
+    let mut behind_name = c;
+    if let Some(column) = defined_column(&mut behind_name) {
+        // Of a column, KEY alone is the primary key.
+        let mut words = (behind_name.index..end).map(|i| c.at(i));
+        let is_unique = words.any(|w| w.is_word("UNIQUE") || w.is_word("KEY")) || is_serial(c, end);
+        return is_unique.then(|| AlterAction::UniqueKey(vec![column]));
     }
+    c.eat("ADD").then_some(())?;
     while c.index < end {
         if c.eat("UNIQUE") || c.eat_all(&["PRIMARY", "KEY"]) {
             while c.index < end {
@@ -190,7 +247,7 @@ fn unique_key(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
                 }
                 c.next();
             }
-            return Some(AlterAction::UniqueKey(column.into_iter().collect()));
+            return Some(AlterAction::UniqueKey(Vec::new()));
         }
         c.next();
     }

@@ -34,6 +34,11 @@ fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> boo
 /// Defaults and generated columns of a table's definition.
 pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Result<(), Refusal> {
     let definition = tokens.iter().take_while(|t| !is_word(text, **t, b"SELECT"));
+    let of_server = definition.clone().find(|t| t.kind == TokenKind::SysVar);
+    if let Some(t) = of_server.filter(|_| is_reference) {
+        let function = String::from_utf8_lossy(&text[t.range()]).into_owned();
+        return Err(DdlError::ReferenceDefault { function }.into());
+    }
     if let Some(t) = definition
         .into_iter()
         .find(|t| t.kind == TokenKind::UserVar)
