@@ -5,14 +5,14 @@
 #   benches/pool.sh [-c "64 200"] [-m "disable auto"] [-s seconds] [-r runs] [-t sharded|single] [-b]
 #
 # -b runs a niced busy loop on each core beside it.
-# Needs: mariadb-server, sysbench, python3, target/release/shardwright. Everything on loopback.
+# Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=folder). Everything on loopback.
 set -euo pipefail
 threads="64 200" modes="disable auto" seconds=6 runs=10 tables=sharded busy=
 while getopts c:m:s:r:t:b o; do case $o in
   c) threads=$OPTARG ;; m) modes=$OPTARG ;; s) seconds=$OPTARG ;; r) runs=$OPTARG ;; t) tables=$OPTARG ;; b) busy=1 ;;
   *) exit 2 ;; esac; done
 cd "$(dirname "$0")/.."
-bin=$PWD/target/release/shardwright
+bin=${BIN:-$PWD/target/release}/shardwright
 dir=$(mktemp -d)
 port=23307
 stop() {

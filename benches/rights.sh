@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # What do accounts by rights and the check for stored code cost? Ratios of runs in turn:
-# - point selects of 64 clients that are 64 users with different rights, against the same as one user;
+# - point selects, and updates, of 64 clients that are 64 users with different rights, against the same as one user;
 # - INSERT into a table with a harmless trigger against one without, through the proxy and on the server itself.
 #
 #   benches/rights.sh [-s seconds] [-r rounds] [-p connections to the shard]
@@ -31,24 +31,26 @@ for database in plain fired; do
 done
 sql fired -e "CREATE TRIGGER harmless BEFORE INSERT ON sbtest1 FOR EACH ROW SET NEW.k = NEW.k + 1"
 for i in $(seq $users); do
-  echo "CREATE DATABASE own$i; CREATE USER u$i IDENTIFIED BY 'p'; GRANT SELECT ON plain.* TO u$i;"
+  echo "CREATE DATABASE own$i; CREATE USER u$i IDENTIFIED BY 'p'; GRANT SELECT, INSERT, UPDATE, DELETE ON plain.* TO u$i;"
   echo "GRANT SELECT ON own$i.* TO u$i;"
 done | sql
-reads() { # one|many: a process for each client in either case
+clients() { # test one|many: a process for each client in either case
   for i in $(seq $users); do
-    [ "$1" = many ] || i=1
-    bench oltp_point_select plain $port --mysql-user="u$i" --mysql-password=p run &
+    [ "$2" = many ] || i=1
+    bench "$1" plain $port --mysql-user="u$i" --mysql-password=p run &
   done | queries
 }
+reads() { clients oltp_point_select "$1"; }
+updates() { clients oltp_update_non_index "$1"; }
 inserts() { bench oltp_insert "$1" "$2" --mysql-user=root --threads=16 run | queries; }
 reads many >/dev/null
 for _ in $(seq "$rounds"); do
   echo "$(reads many) $(reads one) $(inserts fired $port) $(inserts plain $port)" \
-    "$(inserts fired "$server") $(inserts plain "$server")"
+    "$(inserts fired "$server") $(inserts plain "$server") $(updates many) $(updates one)"
 done | python3 -c "
 import statistics, sys
 rounds = [[int(n) for n in line.split()] for line in sys.stdin]
 ratio = lambda at: statistics.median(r[at] / r[at + 1] for r in rounds)
-print('$users users to one: %.2f' % ratio(0))
+print('$users users to one: reads %.2f, updates %.2f' % (ratio(0), ratio(6)))
 print('INSERT with a trigger to without: %.2f through the proxy, %.2f on the server' % (ratio(2), ratio(4)))
 "
