@@ -5,14 +5,14 @@
 #
 #   benches/oltp.sh [-t "oltp_point_select"] [-c "1 16 64 256"] [-m "disable auto"] [-s seconds] [-r rounds]
 #
-# Needs: mariadb-server, sysbench, haproxy, target/release/shardwright. Everything on loopback.
+# Needs: mariadb-server, sysbench, haproxy, target/release/shardwright (or BIN=folder). Everything on loopback.
 set -euo pipefail
 tests="oltp_point_select" threads="1 16 64 256" modes="disable auto" seconds=4 rounds=3
 while getopts t:c:m:s:r: o; do case $o in
   t) tests=$OPTARG ;; c) threads=$OPTARG ;; m) modes=$OPTARG ;; s) seconds=$OPTARG ;; r) rounds=$OPTARG ;;
   *) exit 2 ;; esac; done
 cd "$(dirname "$0")/.."
-bin=$PWD/target/release/shardwright
+bin=${BIN:-$PWD/target/release}/shardwright
 dir=$(mktemp -d)
 port=23307 hport=23390 admin=23080
 stop() {
