@@ -460,7 +460,10 @@ impl Orders {
         }
         let noted = found.iter().filter(|f| f.severity > Severity::Ok);
         Ok(noted
-            .map(|f| format!("{}: {}", f.subject, f.text))
+            .map(|f| match f.advice.is_empty() {
+                true => format!("{}: {}", f.subject, f.text),
+                false => format!("{}: {}; {}", f.subject, f.text, f.advice),
+            })
             .collect())
     }
 }

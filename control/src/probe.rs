@@ -31,7 +31,8 @@ const WANTED: [Wanted; 6] = [
         name: "binlog_format",
         good: &["ROW"],
         severity: Severity::Warning,
-        why: "moving tables online reads rows from the binary log",
+        why: "with a binary log in another format, statements that copy rows between shards are refused, \
+              and tables cannot be moved online",
     },
     Wanted {
         name: "binlog_row_image",

@@ -141,9 +141,14 @@ area! {
          one server and would see or change only a part; send its statements from the client";
 
     /// A trigger runs inside one server. On tables with rows on several shards it may compute columns of its
-    /// row, and refuse it with SIGNAL.
+    /// row, refuse it with SIGNAL, read reference tables, and use rows with its key in its table group.
     TriggerApart { table: String, why: crate::RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{table} has rows on several shards, and cannot have this trigger: {why}";
+
+    /// The trigger was allowed because the rows that it uses are on the shard of its own.
+    UsedByTrigger { table: String, trigger: String, of: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{table} cannot be dropped, renamed or get AUTO_INCREMENT while the trigger {trigger} of {of} uses \
+         it on several shards; drop the trigger first";
 
     /// Names of triggers are unique in a database, also where tables are on different shards.
     TriggerExists { trigger: String } = ER_TRG_ALREADY_EXISTS, Mistake, No:

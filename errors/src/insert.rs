@@ -66,7 +66,8 @@ area! {
     NoIds { why: String } = ER_AUTOINC_READ_FAILED, Unavailable, Later:
         "no AUTO_INCREMENT value was given: {why}";
 
-    /// ON DUPLICATE KEY UPDATE runs where the row is, and the query's own columns are not there.
+    /// ON DUPLICATE KEY UPDATE runs where the row is, and the query's own columns are not there, but for
+    /// those that it inserts as they are into a column of the same type.
     DuplicateFromSource { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ON DUPLICATE KEY UPDATE uses {column}, which is no column of {table}; insert the value and use \
          VALUES(column)";

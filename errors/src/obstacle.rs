@@ -139,11 +139,15 @@ obstacles! {
          together";
 
     /// A trigger sees one shard. On tables with rows on several it may compute columns of its row from that
-    /// row, constants and functions that are known, and refuse the row with SIGNAL.
+    /// row, constants and functions that are known, and refuse the row with SIGNAL. Its statements on other
+    /// rows must each name one table of its database, with lists of columns and without joins.
     Trigger { trigger: String, event: String }:
-        "its trigger {trigger} ({event}) does more than compute columns of its row or refuse it, and runs \
-         inside one server: other rows that it reads or writes may be on other shards; do its work in the \
-         client's statements";
+        "its trigger {trigger} ({event}) does more than compute columns of its row or refuse it, in ways \
+         that are not known to stay on the row's shard; do its work in the client's statements";
+
+    /// It may read reference tables, and use the rows with its row's key in tables of the same group.
+    TriggerBeyondShard { trigger: String, table: String, why: &'static str }:
+        "its trigger {trigger} runs inside one server and uses {table}, {why}";
 
     /// The row would no longer be where its key says.
     TriggerSetsKey { trigger: String, column: String }:

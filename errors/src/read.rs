@@ -29,6 +29,12 @@ area! {
         "this statement would copy more than {max} {what} between shards ([pool] {setting}); give the \
          sharding key or conditions that leave fewer rows, or raise the limit";
 
+    /// Copying rows between shards holds connections, and room on a server. A transaction whose connections
+    /// were being read from is rolled back.
+    GatherTime { ms: u64 } = ER_CAPACITY_EXCEEDED, Unsupported, No:
+        "this statement has copied rows between shards for more than {ms} ms ([pool] gather_timeout_ms); \
+         give the sharding key or conditions that leave fewer rows, or raise the limit";
+
     /// Temporary tables would be written to the binary log in the other formats.
     GatherLogged { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this statement needs rows of several shards copied to shard {shard}, whose binlog_format is not \

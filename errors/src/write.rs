@@ -10,10 +10,17 @@ area! {
          meant, say so with WHERE TRUE";
 
     /// Such a statement runs on copies of the rows, where no trigger runs, and what it changed is then
-    /// changed on the shards, where triggers would see other changes than on one server.
+    /// changed on the shards, where triggers would see other changes than on one server: those of an UPDATE,
+    /// of RETURNING, and where a BEFORE INSERT could repair a row that the copies do not take as it is.
     StagedTrigger { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this statement needs rows of several shards together and changes {table}, which has triggers; \
          change the rows by their keys";
+
+    /// Such a statement runs on copies of the rows, which have no foreign keys. The shards cannot leave out
+    /// a part of what it did there.
+    StagedIgnore { cause: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "this statement needs rows of several shards together, and IGNORE cannot leave out the row that a \
+         shard refuses ({cause}); leave it out by WHERE";
 
     /// A server computes such a column, and refuses other values; on the copies on which this statement
     /// runs it would not.

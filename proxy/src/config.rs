@@ -127,6 +127,9 @@ pub struct PoolConfig {
     pub gather_bytes_max: usize,
     /// Rows that one statement may copy between shards.
     pub gather_rows_max: u64,
+    /// Time for which one statement may copy rows between shards, waits for their locks included; 0 for no
+    /// limit.
+    pub gather_timeout_ms: u64,
     /// Different values of one copied table by which rows of another are looked up; with more, the other is
     /// copied by its own conditions alone.
     pub gather_keys_max: usize,
@@ -202,6 +205,7 @@ impl Default for PoolConfig {
             pipeline_stall_ms: 1_000,
             gather_bytes_max: 256 << 20,
             gather_rows_max: 5_000_000,
+            gather_timeout_ms: 600_000,
             gather_keys_max: 10_000,
             load_bytes_max: 4 << 30,
             connect_timeout_ms: 3_000,

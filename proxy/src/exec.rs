@@ -18,6 +18,7 @@ pub(crate) mod leased;
 pub(crate) mod lock_tables;
 pub(crate) mod merge;
 pub(crate) mod moving;
+mod new_ids;
 mod partial;
 mod pipelined;
 pub(crate) mod planned_text;

@@ -321,6 +321,7 @@ fn of_definition(
         return out;
     }
     out.extend(triggers::obstacle(name, &d.triggers));
+    out.extend(triggers::used_by(catalog, name).filter(|_| moved.before != moved.after));
     let changes = placed.as_ref().ok();
     let changes = changes.and_then(|p| server_changes::check(later, name, p, d).err());
     out.extend(changes.map(|why| format!("{name}: {why}")));

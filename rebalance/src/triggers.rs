@@ -76,11 +76,20 @@ pub(crate) async fn take(conn: &mut ServerConn, table: &MovingTable) -> Result<(
 
 /// Why a trigger of a table cannot be made where the table goes.
 pub(crate) fn obstacle(name: &TableName, triggers: &[Trigger]) -> Option<String> {
-    let stays = triggers.iter().find(|t| t.of_row.is_none())?;
+    let stays = triggers.iter().find(|t| !t.sees_row_alone())?;
     Some(format!(
         "{name} has the trigger {}, which does more than compute columns of its row or refuse it: such \
          triggers do not move with their tables; drop it first",
         stays.name
+    ))
+}
+
+/// Why a table must stay where the triggers of others find its rows.
+pub(crate) fn used_by(catalog: &Catalog, name: &TableName) -> Option<String> {
+    let (table, trigger) = catalog.triggers_using(name).next()?;
+    Some(format!(
+        "the trigger {} of {table} uses {name} inside one server: drop it first",
+        trigger.name
     ))
 }
 

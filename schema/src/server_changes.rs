@@ -1,6 +1,7 @@
 //! What would let a server change a sharding key by itself: the row would stay where its old key placed it.
 //! (A key column that the server computes or updates is no key at all: `key.rs`.)
 
+use crate::trigger::check_others;
 use catalog::definition::{Action, ForeignKey, TableDefinition, Trigger};
 use catalog::{Catalog, Placement, Sharding, TableName};
 use errors::RuleObstacle;
@@ -17,7 +18,7 @@ pub fn check(
     definition: &TableDefinition,
 ) -> Result<(), RuleObstacle> {
     let mut triggers = definition.triggers.iter();
-    triggers.try_for_each(|t| check_trigger(placement, definition, t))?;
+    triggers.try_for_each(|t| check_trigger((catalog, name), placement, definition, t))?;
     check_defaults(placement, definition)?;
     let Placement::Sharded(sharding) = placement else {
         return Ok(());
@@ -60,8 +61,10 @@ fn differing_call(expression: &str) -> Option<String> {
     })
 }
 
-/// The same for one trigger. On several shards it may see and change its own row alone, which is stored once.
+/// The same for one trigger. On several shards it may use its own row, which is stored once, and others that
+/// are on that shard for certain.
 pub fn check_trigger(
+    (catalog, name): (&Catalog, &TableName),
     placement: &Placement,
     definition: &TableDefinition,
     t: &Trigger,
@@ -80,6 +83,15 @@ pub fn check_trigger(
     let is_key = |c: &&String| sharding.key_index(c).is_some();
     if let Some(column) = of_row.sets.iter().find(is_key).cloned() {
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
+    }
+    let own = (&**sharding, definition);
+    if let Err((table, why)) = check_others((catalog, &name.database), own, &of_row.others) {
+        let table = table.to_string();
+        return Err(RuleObstacle::TriggerBeyondShard {
+            trigger,
+            table,
+            why,
+        });
     }
     let is_id = |c: &&catalog::definition::Column| c.auto_increment && t.uses_id(&c.name);
     match definition.columns.iter().find(is_id) {

@@ -31,6 +31,8 @@ pub struct TargetShadow {
     pub unique: Vec<String>,
     /// The AUTO_INCREMENT column.
     pub auto_increment: Option<String>,
+    /// The table's engine is InnoDB, which takes back what a statement did before it failed.
+    pub is_transactional: bool,
 }
 
 /// Makes one from what SHOW CREATE TABLE says. An error says what keeps the table from having one.
@@ -55,6 +57,7 @@ pub fn target(
         primary: Vec::new(),
         unique: Vec::new(),
         auto_increment: None,
+        is_transactional: (end..tokens.len()).any(|at| d.is_word(at, "INNODB")),
     };
     let (mut parts, mut names) = (Vec::new(), Vec::new());
     for item in items.iter().filter(|i| d.is_column(i)) {

@@ -2,17 +2,21 @@
 //! its own.
 
 mod made;
+mod placed;
+mod statements;
 mod words;
 
 pub use made::{bring, definer_of, names};
+pub(crate) use placed::check_others;
 
 use catalog::definition::{OfRow, Trigger};
 use router::functions::{Effects, RowScope, find};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
+use statements::Statements;
 use words::{CHANGES, IN_FRONT, OF_TABLES, PLAIN, TYPES};
 
-/// Longer ones are not judged: the catalog keeps those that see their row alone.
+/// Longer ones are not judged: the catalog keeps those whose every word is known.
 const BODY_BYTES_MAX: usize = 16 << 10;
 
 /// A trigger by its name, when it runs (`BEFORE INSERT`), and its body, as this mode reads it.
@@ -99,17 +103,19 @@ impl Body<'_> {
         (of_rows && function.effects == harmless).then_some(harmless)
     }
 
-    /// What it does if it computes columns of its row, or refuses it, and nothing else: every word is
-    /// known, so that none can name a table, a stored function or anything of the session.
+    /// What it does if it computes columns of its row, refuses it or has statements of known forms, and
+    /// nothing else: every word is known, so that none can name another table, a stored function or anything
+    /// of the session.
     fn of_row(&self) -> Option<OfRow> {
         let locals = self.locals()?;
+        let mut statements = Statements::of(*self, &locals)?;
         let mut out = OfRow {
             body: String::from_utf8_lossy(self.text).into_owned(),
             ..OfRow::default()
         };
         for (i, t) in self.tokens.iter().enumerate() {
             let before = i.checked_sub(1);
-            let Some(name) = name_of(self.text, *t) else {
+            let Some(name) = name_of(self.text, *t).filter(|_| !statements.has_read(i)) else {
                 continue;
             };
             if self.is_op(before, Op::Dot) {
@@ -135,10 +141,12 @@ impl Body<'_> {
             let local =
                 t.kind == TokenKind::Word && !called && locals.contains(&name.to_lowercase());
             if !(is_row || known || local) {
-                return None;
+                statements.note_column(i)?;
             }
         }
-        self.assigns_known(&locals).then_some(out)
+        self.assigns_known(&locals, &statements).then_some(())?;
+        out.others = statements.into_rows();
+        Some(out)
     }
 
     /// Names that DECLARE gives to variables: `DECLARE a, b INT DEFAULT 0`; `None` if they may hold for a
@@ -190,8 +198,9 @@ impl Body<'_> {
     }
 
     /// What SET assigns is of the new row, a variable of the trigger's own, or the text of a SIGNAL.
-    fn assigns_known(&self, locals: &[String]) -> bool {
-        let targets = (0..self.tokens.len()).filter(|i| self.begins_assignment(*i));
+    fn assigns_known(&self, locals: &[String], statements: &Statements<'_>) -> bool {
+        let own = (0..self.tokens.len()).filter(|i| !statements.has_read(*i));
+        let mut targets = own.clone().filter(|i| self.begins_assignment(*i));
         let known = |i: usize| {
             let name = name_of(self.text, self.tokens[i]).unwrap_or_default();
             self.is(Some(i), "NEW") && self.is_op(Some(i + 1), Op::Dot)
@@ -199,7 +208,7 @@ impl Body<'_> {
                 || locals.contains(&name.to_lowercase())
         };
         let first_known = |i: usize| !self.is(Some(i), "SET") || self.begins_assignment(i + 1);
-        targets.into_iter().all(known) && (0..self.tokens.len()).all(first_known)
+        targets.all(known) && own.clone().all(first_known)
     }
 
     fn is_harmless(&self) -> bool {

@@ -395,6 +395,26 @@ async fn writes_over_several_shards_agree() {
 }
 
 #[tokio::test]
+async fn triggers_that_stay_on_their_shard_agree() {
+    let mut p = Pair::new("with_triggers").await;
+    p.corpus(include_str!("../compare/triggers.sql")).await;
+    p.check(30);
+}
+
+#[tokio::test]
+async fn rows_that_are_left_out_or_mended_agree() {
+    let mut p = Pair::new("left_out").await;
+    p.corpus(include_str!("../compare/left_out.sql")).await;
+    for id in 40..46 {
+        let sql = "INSERT INTO t (id, n) VALUES (?, ?), (?, ?)";
+        let values = || Params::from((id, None::<u32>, id + 17, None::<u32>));
+        let ours = see(&mut p.ours, sql, true, values(), false).await;
+        assert_eq!(ours, see(&mut p.theirs, sql, true, values(), false).await);
+    }
+    p.check(30);
+}
+
+#[tokio::test]
 async fn statements_by_key_agree() {
     let mut p = Pair::new("by_key").await;
     p.corpus(BY_KEY).await;

@@ -98,6 +98,41 @@ async fn what_a_statement_may_copy_is_bounded() {
     cluster.stop();
 }
 
+#[tokio::test]
+async fn the_time_of_copying_is_bounded() {
+    let cluster = Cluster::start("gather_time", 2, &[]);
+    let [native, _] = verifiers("pw");
+    let users = format!(
+        "[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n[pool]\ngather_timeout_ms = 2000\n"
+    );
+    let proxy = Configured::start("gather_time_proxy", &servers_of(&cluster, 2), &users);
+    let mut c = connect_as(proxy.port, "app", "pw").await;
+    c.query_drop("CREATE DATABASE timed; USE timed")
+        .await
+        .unwrap();
+    fill(&mut c, 20).await;
+    let mut other = connect_as(proxy.port, "app", "pw").await;
+    other
+        .query_drop("BEGIN; UPDATE timed.t SET v = 0 WHERE id = 9")
+        .await
+        .unwrap();
+    for sql in [
+        "SELECT RANK() OVER (ORDER BY v) FROM t FOR UPDATE",
+        "DELETE FROM t ORDER BY v LIMIT 1",
+    ] {
+        let (code, text) = error_of(&mut c, sql).await;
+        assert!(code == 3170 && text.contains("gather_timeout_ms"), "{text}");
+    }
+    other.query_drop("ROLLBACK").await.unwrap();
+    let rows: Option<u32> = c
+        .query_first("SELECT COUNT(*) FROM t FOR UPDATE")
+        .await
+        .unwrap();
+    assert_eq!(rows, Some(20));
+    drop((c, other, proxy));
+    cluster.stop();
+}
+
 /// For a proxy that copies and loads 2 MB at most.
 async fn bytes_are_bounded(c: &mut Conn, file: &Path) {
     let make = "CREATE TABLE wide (id INT PRIMARY KEY, b LONGTEXT) SHARD BY HASH (id)";
@@ -233,6 +268,8 @@ async fn copies_stay_out_of_a_binary_log_of_statements() {
     let read = "SELECT COUNT(DISTINCT v, 1) FROM t";
     let (code, text) = error_of(&mut c, read).await;
     assert!(code == 1235 && text.contains("binlog_format"), "{text}");
+    let (_, found) = crate::shardctl::at(cluster.admin, &["inspect"]);
+    assert!(found.contains("copy rows between shards"), "{found}");
     // A change that rows may forbid is tried on copies elsewhere.
     let change = "ALTER TABLE t MODIFY v BIGINT";
     c.query_drop(change).await.unwrap();

@@ -119,3 +119,23 @@ async fn a_name_of_prepare_means_the_last_text_wherever_it_runs() {
     assert_eq!(error_of(&mut c, "DROP PREPARE one").await.0, 1243);
     assert_eq!(c.query::<u8, _>("EXECUTE other").await.unwrap(), [12]);
 }
+
+#[tokio::test]
+async fn a_procedure_is_found_from_any_database() {
+    let mut c = connect(shared().port).await;
+    for n in 1..=2 {
+        let made = format!(
+            "CREATE DATABASE calls{n} DEFAULT SHARD s{n}; CREATE PROCEDURE calls{n}.p(x INT) SELECT x + {n}"
+        );
+        c.query_drop(made).await.unwrap();
+    }
+    for current in ["DO 0", "USE calls1", "USE calls2"] {
+        c.query_drop(current).await.unwrap();
+        for n in 1..=2 {
+            let text = c.query_first(format!("CALL calls{n}.p(10)")).await;
+            assert_eq!(text.unwrap(), Some(10 + n), "{current}");
+            let prepared = c.exec_first(format!("CALL calls{n}.p(?)"), (20,)).await;
+            assert_eq!(prepared.unwrap(), Some(20 + n), "{current}");
+        }
+    }
+}

@@ -39,6 +39,7 @@ mod interrupted;
 mod isolation;
 mod joining;
 mod key_values;
+mod locked_rows;
 mod locks;
 mod logins;
 mod logs;

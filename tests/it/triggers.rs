@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, connect, database, error_of};
 use crate::configured::servers_of;
 use crate::objects::run;
-use crate::shardctl::{fine, json};
+use crate::shardctl::{fine, json, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -41,7 +41,7 @@ async fn what_one_server_alone_could_do_is_refused() {
         (
             "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.v = (SELECT MAX(v) FROM own)",
             1235,
-            "does more",
+            "neither in its table group",
         ),
         (
             "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 1",
@@ -93,6 +93,69 @@ async fn what_one_server_alone_could_do_is_refused() {
     run(&mut c, &["CREATE TABLE d (id INT)"]).await;
 }
 
+#[tokio::test]
+async fn other_rows_of_a_trigger_stay_on_its_shard() {
+    let (mut c, _db) = database().await;
+    let made = [
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL) SHARD BY HASH (id)",
+        "CREATE TABLE log (id INT NOT NULL, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE small (id TINYINT PRIMARY KEY) SHARD BY HASH (id)",
+        "CREATE TABLE ids (n INT AUTO_INCREMENT PRIMARY KEY, id INT NOT NULL) SHARD BY HASH (id)",
+        "CREATE TABLE r (id INT PRIMARY KEY) SHARD BY REFERENCE",
+        "INSERT INTO r VALUES (1)",
+        "CREATE TRIGGER logs BEFORE INSERT ON t FOR EACH ROW INSERT INTO log (id) VALUES (NEW.id)",
+    ];
+    run(&mut c, &made).await;
+    let trigger = |body: &str| format!("CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW {body}");
+    for (sql, part) in [
+        (
+            trigger("INSERT INTO log (id) VALUES (NEW.v)"),
+            "without saying",
+        ),
+        (
+            trigger("DELETE FROM log WHERE id = NEW.id OR v = 1"),
+            "without saying",
+        ),
+        (
+            trigger("INSERT INTO small (id) VALUES (NEW.id)"),
+            "same type",
+        ),
+        (
+            trigger("UPDATE log SET id = 1 WHERE id = NEW.id"),
+            "assigns its",
+        ),
+        (
+            trigger("INSERT INTO ids (id) VALUES (NEW.id)"),
+            "AUTO_INCREMENT",
+        ),
+        (trigger("DELETE FROM r WHERE id = NEW.id"), "copies"),
+        (trigger("DELETE FROM later WHERE id = NEW.id"), "no table"),
+        ("DROP TABLE log".into(), "trigger logs"),
+        ("RENAME TABLE log TO other".into(), "trigger logs"),
+        ("ALTER TABLE log RENAME TO other".into(), "trigger logs"),
+        ("UPDATE t SET id = id + 1".into(), "has triggers"),
+        (
+            "INSERT INTO t SELECT id, NULL FROM r".into(),
+            "has triggers",
+        ),
+        ("INSERT INTO t SELECT id, 1 FROM log".into(), "has triggers"),
+    ] {
+        let (code, text) = error_of(&mut c, &sql).await;
+        assert!(code == 1235 && text.contains(part), "{sql}: {code} {text}");
+    }
+    run(
+        &mut c,
+        &["SET shardwright_transaction_mode = 'compensating'"],
+    )
+    .await;
+    let several = "INSERT INTO t VALUES (1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)";
+    let (code, text) = error_of(&mut c, several).await;
+    assert!(code == 1235 && text.contains("trigger, logs"), "{text}");
+    let logged: Option<u32> = c.query_first("SELECT COUNT(*) FROM log").await.unwrap();
+    assert_eq!(logged, Some(0));
+    run(&mut c, &["DROP TRIGGER logs", "DROP TABLE log"]).await;
+}
+
 /// A row that is written goes through the triggers; true of every place that it may have.
 async fn are_at_work(c: &mut Conn, id: u32) {
     for id in id..id + 6 {
@@ -131,6 +194,12 @@ async fn triggers_stay_with_tables_that_move() {
     assert_eq!(all[0].len(), 3, "{all:?}");
     assert_eq!(all[0], all[1]);
 
+    let writing = [
+        "CREATE TABLE seen (id INT PRIMARY KEY) SHARD BY HASH (id)",
+        "CREATE TRIGGER sees AFTER INSERT ON t FOR EACH ROW \
+         REPLACE INTO seen (id) VALUES (NEW.id)",
+    ];
+    run(&mut c, &writing).await;
     let grow = ["quickstart", "--add-shards", "1", "--admin-port"];
     let grown = std::process::Command::new(crate::binaries::SHARDWRIGHT)
         .args(grow)
@@ -140,6 +209,10 @@ async fn triggers_stay_with_tables_that_move() {
         .output()
         .unwrap();
     assert!(grown.status.success(), "{grown:?}");
+    assert_eq!(on_shards(&cluster, 3, "tr").await[2].len(), 4);
+    let spread = ["reshard", "start", "--auto", "--spread"];
+    refused(&cluster, &spread, "trigger sees");
+    run(&mut c, &["DROP TRIGGER sees"]).await;
     assert_eq!(on_shards(&cluster, 3, "tr").await, vec![all[0].clone(); 3]);
     are_at_work(&mut c, 200).await;
 

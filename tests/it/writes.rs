@@ -84,7 +84,7 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
     for (sql, part) in [
         ("DELETE FROM nokey ORDER BY id LIMIT 1", "no primary key"),
         ("UPDATE s SET id = id + 100", "foreign key"),
-        ("INSERT INTO noted SELECT * FROM s", "triggers"),
+        ("UPDATE noted JOIN s USING (id) SET noted.v = 1", "triggers"),
         ("INSERT INTO computed SELECT * FROM s", "computes"),
         (
             "REPLACE INTO computed (g, id) SELECT 9, id FROM s",
@@ -92,7 +92,7 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
         ),
         ("UPDATE computed SET g = 5 ORDER BY id LIMIT 1", "computes"),
         (
-            "INSERT INTO t SELECT id, v FROM s ON DUPLICATE KEY UPDATE v = s.v",
+            "INSERT INTO t SELECT id, 1 FROM s ON DUPLICATE KEY UPDATE v = s.v",
             "s.v",
         ),
         (
@@ -114,6 +114,8 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
         numbers(&mut c, "SELECT COUNT(*) FROM s WHERE id < 9").await,
         [8]
     );
+    run(&mut c, &["INSERT INTO noted SELECT * FROM s"]).await;
+    assert_eq!(numbers(&mut c, "SELECT SUM(v) FROM noted").await, [56]);
     run(&mut c, &["INSERT INTO ids (tenant) SELECT id FROM s"]).await;
     assert_eq!(
         numbers(&mut c, "SELECT COUNT(DISTINCT id) FROM ids").await,

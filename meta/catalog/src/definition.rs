@@ -1,7 +1,7 @@
 //! What a table is made of: columns, keys, foreign keys and triggers, as its servers have them.
 
-use crate::SameName;
 use crate::model::{KeyColumn, TableName};
+use crate::{Catalog, SameName};
 use serde::{Deserialize, Serialize};
 
 /// A table as its shards define it; the same on each of them.
@@ -159,12 +159,23 @@ pub struct Trigger {
     /// Its text was read, and changes nothing of the session that runs it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub is_harmless: bool,
-    /// Its text was read, and it computes columns of its row, or refuses it, and does nothing else.
+    /// Its text was read, and it computes columns of its row, refuses it, or uses other rows in ways that are
+    /// known, and does nothing else.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of_row: Option<OfRow>,
 }
 
 impl Trigger {
+    /// True if it computes columns of its row, or refuses it, and does nothing else.
+    pub fn sees_row_alone(&self) -> bool {
+        self.of_row.as_ref().is_some_and(|t| t.others.is_empty())
+    }
+
+    /// Its statements on tables, as far as they are known.
+    pub fn others(&self) -> &[OtherRows] {
+        self.of_row.as_ref().map_or(&[], |t| &t.others)
+    }
+
     /// True if it would see another value in a column of ids than on one server, or give one that is there on
     /// another shard.
     pub fn uses_id(&self, column: &str) -> bool {
@@ -176,7 +187,7 @@ impl Trigger {
     }
 }
 
-/// What a trigger does that sees its own row alone, and what makes it elsewhere. Names of columns are in
+/// What a trigger does whose every word is known, and what makes it elsewhere. Names of columns are in
 /// lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct OfRow {
@@ -186,6 +197,9 @@ pub struct OfRow {
     /// Columns of the new row that it reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reads: Vec<String>,
+    /// Its statements on tables.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<OtherRows>,
     /// Behind FOR EACH ROW.
     #[serde(default)]
     pub body: String,
@@ -201,6 +215,33 @@ pub struct OfRow {
     /// Its place among those of the same event, from 1.
     #[serde(default)]
     pub order: u32,
+}
+
+/// A statement of a trigger on one table of its database. Names of columns are in lower case.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct OtherRows {
+    /// The table.
+    pub table: String,
+    /// What it does there.
+    pub access: RowAccess,
+    /// Pairs of a column of that table and one of the trigger's row that are equal in each row that it uses.
+    pub equal: Vec<(String, String)>,
+    /// Columns that it assigns in rows that are there.
+    pub assigns: Vec<String>,
+    /// Names in it that are known only if they are columns of the table.
+    pub columns: Vec<String>,
+}
+
+/// What a statement of a trigger does with rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RowAccess {
+    /// SELECT.
+    #[default]
+    Reads,
+    /// INSERT and REPLACE.
+    Adds,
+    /// UPDATE and DELETE.
+    Changes,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // serde's signature
@@ -222,6 +263,19 @@ impl std::fmt::Display for Action {
             Action::SetNull => "SET NULL",
             Action::SetDefault => "SET DEFAULT",
         })
+    }
+}
+
+impl Catalog {
+    /// Triggers of sharded tables that use another table, each with its own.
+    pub fn triggers_using<'c>(
+        &'c self,
+        used: &'c TableName,
+    ) -> impl Iterator<Item = (&'c TableName, &'c Trigger)> {
+        let tables = self.tables.values().filter(|t| t.sharding().is_some());
+        let beside = tables.filter(move |t| t.name.database == used.database && t.name != *used);
+        let all = beside.flat_map(|of| of.definition.triggers.iter().map(|t| (&of.name, t)));
+        all.filter(|(_, t)| t.others().iter().any(|o| o.table == used.table))
     }
 }
 
@@ -249,6 +303,11 @@ impl TableDefinition {
     pub fn is_whole(&self) -> bool {
         let mut columns = self.columns.iter();
         !self.columns.is_empty() && columns.all(|c| !c.data_type.is_empty())
+    }
+
+    /// True if a trigger sees new rows before the server checks them.
+    pub fn sees_new_rows(&self) -> bool {
+        self.triggers.iter().any(|t| t.event == "BEFORE INSERT")
     }
 
     /// A column by name.

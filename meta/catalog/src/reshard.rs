@@ -534,7 +534,7 @@ impl Catalog {
 fn keeps_from_joining(table: &Table) -> Option<String> {
     let (name, d) = (&table.name, &table.definition);
     let changing = d.foreign_keys.iter().find(|k| k.changes_rows());
-    let beyond_row = d.triggers.iter().find(|t| t.of_row.is_none());
+    let beyond_row = d.triggers.iter().find(|t| !t.sees_row_alone());
     let what = match (changing, beyond_row) {
         (Some(k), _) => format!("has the foreign key {} that changes rows", k.name),
         (None, Some(t)) => format!("has the trigger {}", t.name),

@@ -7,6 +7,7 @@ use crate::session::Stop;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, TableName};
 use errors::{ClientError, DdlError, NameError, RightsError};
+use router::plan::ddl::alter::check_unused;
 use router::plan::ddl::rename::Renames;
 use router::plan::ddl::steps::{self, JobStep};
 use schema::users::Spread;
@@ -21,9 +22,13 @@ impl Change<'_> {
         tables: &[ObjectName],
         if_exists: bool,
     ) -> Result<(), Stop> {
+        let names = tables.iter().map(|t| self.full_name(t));
+        let names: Vec<TableName> = names.collect::<Result<_, _>>()?;
+        for name in &names {
+            check_unused(&self.worker.catalog(), name, &names)?;
+        }
         let mut missing = Vec::new();
-        for t in tables {
-            let name = self.full_name(t)?;
+        for name in names {
             let Some(entry) = self.find(&name) else {
                 if !self.drop_sequence(&name).await? {
                     missing.push(name);

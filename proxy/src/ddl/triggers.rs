@@ -12,6 +12,7 @@ use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
 use sql::ident::quote_qualified;
 use sql::{BeyondAscii, ObjectName};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What runs on each shard.
@@ -41,7 +42,7 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Opt
     }
     let done = match (head, drops) {
         (Some(head), _) => match judge(s, &table, &head, &tables, run) {
-            Ok(()) => on_each_shard(s, &table, Wanted::Made(head), run).await,
+            Ok(used) => on_each_shard(s, &table, Wanted::Made(head, used), run).await,
             Err(stop) => Err(stop),
         },
         (None, text) => {
@@ -59,19 +60,21 @@ fn drop_text(database: &str, trigger: &str) -> String {
 
 /// What is asked for.
 enum Wanted {
-    Made(TriggerHead),
+    /// With the other tables that it uses.
+    Made(TriggerHead, Vec<TableName>),
     /// By this text.
     Dropped(String),
 }
 
-/// A trigger may see and change its row alone. `others` are tables that have one of its name.
+/// A trigger must stay on its row's shard; gives the other tables that it uses. `others` are tables that have
+/// one of its name.
 fn judge(
     s: &Session,
     table: &Table,
     head: &TriggerHead,
     others: &[TableName],
     run: Run<'_>,
-) -> Result<(), Stop> {
+) -> Result<Vec<TableName>, Stop> {
     check_routine(run.text, &run.lexed.tokens)?;
     let name = head.name.name.clone();
     if others.iter().any(|t| *t != table.name) {
@@ -84,11 +87,17 @@ fn judge(
     }
     let with = (s.worker.flavor.get(), mode);
     let read = trigger::read(name, head.event.clone(), &body, with);
-    let checked = server_changes::check_trigger(&table.placement, &table.definition, &read);
+    let of = (&**run.catalog, &table.name);
+    let checked = server_changes::check_trigger(of, &table.placement, &table.definition, &read);
     checked.map_err(|why| {
         let table = table.name.to_string();
-        DdlError::TriggerApart { table, why }.into()
-    })
+        DdlError::TriggerApart { table, why }
+    })?;
+    let used = read.others().iter().filter(|o| o.table != table.name.table);
+    let used: BTreeSet<_> = used
+        .map(|o| TableName::new(&table.name.database, &o.table))
+        .collect();
+    Ok(used.into_iter().collect())
 }
 
 async fn on_each_shard(s: &mut Session, table: &Arc<Table>, wanted: Wanted, run: Run<'_>) -> Done {
@@ -96,13 +105,17 @@ async fn on_each_shard(s: &mut Session, table: &Arc<Table>, wanted: Wanted, run:
     all_stay.map_err(meta_client::MetaError::from)?;
     transaction::commit_all(s).await?;
     let mut change = Change::of(s);
+    let mut objects = vec![table.name.clone()];
     let statement = match wanted {
-        Wanted::Made(head) => change.trigger_text(table, &head, run).await?,
+        Wanted::Made(head, used) => {
+            // They must not move or change meanwhile.
+            objects.extend(used);
+            change.trigger_text(table, &head, run).await?
+        }
         Wanted::Dropped(text) => Statement { text, undo: None },
     };
     change.defines = Defines::Stored;
     let shards = change.shards_of(table);
-    let objects = vec![table.name.clone()];
     let mut job = change.start_job(&statement.text, objects, &shards).await?;
     let undo = statement.undo.as_deref();
     change

@@ -1,7 +1,9 @@
 //! INSERT into sharded and reference tables: ids are drawn, rows are split by shard.
 
 use super::bound::statement_key;
+use super::forward::forward;
 use super::leased::{self, Answered};
+use super::new_ids::consecutive;
 use super::relay::RelayOptions;
 use super::request::Request;
 use super::returning::{self, Returning};
@@ -13,9 +15,6 @@ use router::plan::insert::{PartSql, RowId};
 use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 
-/// Largest auto_increment_increment of a server.
-const STEP_MAX: u64 = 65_535;
-
 /// Runs a planned INSERT or REPLACE.
 pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> Done {
     let cx = run.route_context(s);
@@ -25,6 +24,9 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         text_keys::learn(&s.worker, run.catalog, any).await;
     }
     let ids = insert.row_ids(&cx.args, s.client.settings.zero_is_value)?;
+    if let Some(staged) = insert.staged_for_nulls(&cx, &ids) {
+        return Box::pin(forward(s, staged, run)).await;
+    }
     let generated = draw(s, insert, &ids).await?;
     let route = insert.route(&cx, &ids, &generated)?;
     let (mut parts, mut places) = (Vec::new(), Vec::new());
@@ -121,23 +123,6 @@ async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>
 
 fn is_generated(id: &RowId) -> bool {
     *id == RowId::Generated
-}
-
-/// Ids in steps of auto_increment_increment, as the session has set it.
-pub(super) async fn consecutive(s: &Session, table: &Table, count: u64) -> Result<Vec<u64>, Stop> {
-    let set = |name: &str| -> u64 {
-        let value = s.client.settings.all.get(name);
-        value
-            .and_then(|v| v.trim_matches('\'').parse().ok())
-            .unwrap_or(1)
-    };
-    let step = set("auto_increment_increment").clamp(1, STEP_MAX);
-    // A server does not look at an offset beyond the step.
-    let offset = Some(set("auto_increment_offset")).filter(|o| *o <= step);
-    let offset = offset.unwrap_or(0) % step;
-    // So many numbers have exactly `count` in the rhythm.
-    let drawn = s.worker.ids.get(table, count * step).await?;
-    Ok(drawn.filter(|id| id % step == offset).collect())
 }
 
 /// As on one server: the first generated id if its row was inserted, not ignored nor made to change

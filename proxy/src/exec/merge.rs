@@ -4,17 +4,19 @@
 //! comparable exactly runs on copies instead.
 
 mod decimal;
+mod first_locked;
 mod fit;
 mod group;
+mod request;
 mod rows;
 mod skip_locked;
 mod sort;
 mod stop;
 mod value;
 
+use self::first_locked::Portions;
+use self::request::{ROW_BYTES_MAX, request};
 use self::rows::{End, Merge};
-use super::bound::statement_key;
-use super::request::Request;
 use super::streams::{ServerConns, Streams};
 use super::{Run, leased, write};
 use crate::session::branches::Branches;
@@ -24,7 +26,6 @@ use crate::session::{Outcome, Session, Stop};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::TransactionError;
-use router::plan::insert::Param;
 use router::plan::merge::MergeRoute;
 use shard::{RowStream, ServerConn, StreamEnd};
 use wire::caps::SERVER_STATUS_IN_TRANS;
@@ -32,8 +33,6 @@ use wire::rows::RowsEnd;
 
 /// Statements of which a worker knows that they have long groups.
 const LONG_GROUPS_MAX: usize = 10_000;
-/// A row longer than this cannot be merged: what a packet of a server can have.
-const ROW_BYTES_MAX: usize = 1 << 30;
 /// ER_WRONG_FIELD_WITH_GROUP: what a shard says of columns that were added, no server says of the statement.
 const NOT_GROUPED: u16 = 1055;
 
@@ -60,29 +59,54 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         // What is sorted by a part of it is not merged.
         return Ok(Merged::NotThisTime);
     }
+    if route.first_locked.is_some()
+        && let Some(portions) = Box::pin(first_locked::portions(s, route, run)).await?
+    {
+        match Box::pin(attempt(s, route, Some(&portions), run)).await? {
+            Merged::NotThisTime => s.branches.release_idle(),
+            merged => return Ok(merged),
+        }
+    }
+    attempt(s, route, None, run).await
+}
+
+/// With `portions`, shards are asked for fewer rows than the answer may need.
+async fn attempt(
+    s: &mut Session,
+    route: &MergeRoute,
+    portions: Option<&Portions<'_>>,
+    run: Run<'_>,
+) -> Result<Merged, Stop> {
     leased::acquire_all(s, &route.shards, run.plan.traits).await?;
     let releases = skip_locked::prepare(s, route, run.plan.traits)?;
-    let mut streams = send(s, route, run).await?;
+    let mut streams = send(s, route, portions, run).await?;
     let watch = s.watch_lock_waits();
     let (status, mark) = (s.status() | run.more, s.io.mark());
-    let mut merge = Merge::of(s, &mut streams, status, run.plan.traits.calc_found_rows);
+    let client = (&*s.worker, &mut s.io, &*s.client.info);
+    let counts_all = run.plan.traits.calc_found_rows;
+    let mut merge = Merge::of(client, &mut s.branches, &mut streams, status, counts_all);
+    merge.held_back = portions.map(Portions::proving_limits);
     let merged = merge.run(route, run.format()).await;
     let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
-    let found_rows = merge.found_rows();
+    let (found_rows, taken) = (merge.found_rows(), merge.taken);
     let stopped = stop::stop(s, &mut streams).await;
     let gave_way = lock_waits::gave_way(watch).await;
-    match merged {
+    let merged = match (merged, portions) {
         // Each shard warns of what one server would warn of once.
-        Ok(_) if !is_flushed && streams.warnings() > 0 && !route.is_only_way => {
-            stopped?;
-            s.io.rewind(mark);
-            Ok(Merged::NotThisTime)
+        (Ok(_), _) if !is_flushed && streams.warnings() > 0 && !route.is_only_way => {
+            Err(End::Ambiguous)
         }
-        Err(End::Ambiguous) => {
-            stopped?;
-            s.io.rewind(mark);
-            Ok(Merged::NotThisTime)
+        (Ok(writer), Some(p)) if stopped.is_ok() => {
+            let proven = Box::pin(first_locked::prove(s, (route, p), &taken, run)).await;
+            proven.map(|()| writer)
         }
+        (merged, _) => merged,
+    };
+    if portions.is_some() && merged.is_err() || matches!(merged, Err(End::Ambiguous)) {
+        s.io.rewind(mark);
+    }
+    match merged {
+        Err(End::Ambiguous | End::Unproven) => stopped.map(|()| Merged::NotThisTime),
         Ok(writer) => {
             stopped?;
             let (end, outcome) = learn(s, &streams, (writer.rows, found_rows)).await?;
@@ -91,10 +115,7 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
             s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
             Ok(Merged::Done(Box::new(outcome)))
         }
-        Err(End::Stop(Stop::Server(err))) if err.code == NOT_GROUPED => {
-            stopped?;
-            Ok(Merged::Unfit)
-        }
+        Err(End::Stop(Stop::Server(e))) if e.code == NOT_GROUPED => stopped.map(|()| Merged::Unfit),
         // Rows are out, and others may belong to them.
         Err(End::Cut(error)) if is_flushed => {
             stopped?;
@@ -122,21 +143,20 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
 
 /// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
 /// connections.
-async fn send(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<Streams, Stop> {
-    let text = &route.text;
-    let request = match run.bound {
-        None => Request::Query(text.as_slice().into()),
-        Some(bound) => {
-            let key = statement_key(s, text, s.client.database.on_servers());
-            let params: Vec<Param> = route.params.iter().map(|n| Param::Client(*n)).collect();
-            bound.request_of(text.as_slice().into(), key, &params)
-        }
-    };
+async fn send(
+    s: &mut Session,
+    route: &MergeRoute,
+    portions: Option<&Portions<'_>>,
+    run: Run<'_>,
+) -> Result<Streams, Stop> {
+    let for_all = request(s, &route.text, route, run);
     let traits = run.plan.traits;
     let time = write::common_time(s).filter(|_| traits.clock);
     let mut streams = Streams::default();
-    for &shard in &route.shards {
-        let queued = leased::send(s, shard, &request, (traits, time.as_deref())).await?;
+    for (n, &shard) in route.shards.iter().enumerate() {
+        let own = portions.map(|p| request(s, &p.first.locking(p.limits[n]), route, run));
+        let request = own.as_ref().unwrap_or(&for_all);
+        let queued = leased::send(s, shard, request, (traits, time.as_deref())).await?;
         if let Err(err) = queued {
             // Those before it knew the statement, and answer.
             stop::stop(s, &mut streams).await?;

@@ -8,6 +8,7 @@
 mod added;
 mod changed;
 mod changing;
+mod differing;
 mod place;
 mod returned;
 mod writer;
@@ -40,7 +41,14 @@ const SAVEPOINT: &str = "__shardwright_stage";
 /// Runs the statement.
 pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
     leased::check_local_file(s, run)?;
-    let told = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await?;
+    let mut told = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await;
+    if route.staged.ignores && told.as_ref().is_err_and(differing::is_duplicate) {
+        // A row that was not copied is in the way of one that IGNORE would leave as it is.
+        let whole = route.with_whole_targets();
+        let again = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, &whole, run).await);
+        told = Box::pin(again).await;
+    }
+    let told = told.map_err(|stop| differing::unless_ignored(&route.staged, stop))?;
     if let Some((mut scratch, request)) = told.scratch {
         let mut outcome = answer_by(s, &mut scratch, (&request, told.ok.warnings), run).await?;
         if told.ok.warnings > 0 {
@@ -69,10 +77,11 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
     check_read_only(s, route).await?;
     let mut scratch = Scratch::open(s, route.copies.scratch, run.plan.traits).await?;
     let (bytes, changing) = stand_ins(s, &mut scratch, route, run).await?;
-    let (ok, diagnostics) = match run.plan.traits.loads {
-        true => load(s, &mut scratch, run).await?,
-        false => answer(s, &mut scratch, run).await?,
+    let answered = match run.plan.traits.loads {
+        true => load(s, &mut scratch, run).await,
+        false => answer(s, &mut scratch, run).await,
     };
+    let (ok, diagnostics) = differing::unless_for_trigger(&route.staged, answered)?;
     let set_by_expression = run.plan.traits.sets_last_insert_id && ok.last_insert_id != 0;
     let mut told = Told {
         insert_id: set_by_expression.then_some(ok.last_insert_id),
@@ -85,7 +94,16 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
     scratch.conn()?.plan_session(&settings, None);
     for one in &changing {
         match &route.staged.effect {
-            StagedEffect::Changed => changed::write(s, &mut scratch, one, run).await?,
+            StagedEffect::Changed => {
+                let written = changed::write(s, &mut scratch, one, run).await;
+                // What cannot be taken back is not tried again.
+                written.map_err(|stop| {
+                    match changing.iter().all(|c| c.target.is_transactional) {
+                        true => stop,
+                        false => differing::unless_ignored(&route.staged, stop),
+                    }
+                })?;
+            }
             StagedEffect::Added(added) => {
                 added::write(s, &mut scratch, one, (added, run), &mut told).await?;
             }

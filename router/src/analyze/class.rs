@@ -54,7 +54,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// True if an aggregate or a window may put rows of a block together.
-    pub(super) fn combines_rows(&self, block: &Block<'a>) -> bool {
+    pub(crate) fn combines_rows(&self, block: &Block<'a>) -> bool {
         let may = |c: Class| c.has_aggregate || c.has_window || c.has_unknown_call || c.is_odd;
         self.blocks.iter().any(|b| b.aggregates_around)
             || self.classes_in(block).into_iter().any(may)

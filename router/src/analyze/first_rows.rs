@@ -12,6 +12,8 @@ use crate::args::Source;
 pub struct FirstRows {
     /// Columns that sort them, each with true for DESC.
     pub order: Vec<(String, bool)>,
+    /// They are a whole primary key: no rows tie.
+    pub is_total: bool,
     /// LIMIT; `None` for one row.
     pub limit: Option<Source>,
     /// Rows before those of LIMIT.
@@ -48,8 +50,16 @@ impl<'a> Analysis<'a> {
             None => Some(None),
         };
         let order = order.iter().map(|item| self.sorted_by(block, i, item));
+        let order: Vec<(String, bool)> = order.collect::<Option<_>>()?;
+        let mut keys = self.instances[i]
+            .table()
+            .into_iter()
+            .flat_map(|t| &t.definition.unique_keys);
+        let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty());
+        let is_sorted_by = |column: &String| order.iter().any(|(c, _)| c == column);
         Some(FirstRows {
-            order: order.collect::<Option<_>>()?,
+            is_total: primary.is_some_and(|k| k.columns.iter().all(is_sorted_by)),
+            order,
             limit: number(limit)?,
             offset: number(offset)?,
         })

@@ -238,6 +238,13 @@ fn merged(route: &MergeRoute, out: &mut Lines) {
         how.push(format!("at most {limit} rows"));
     }
     put(out, "merge", how.join(", "));
+    if route.first_locked.is_some() {
+        put(
+            out,
+            "locks",
+            "a read without locks says how many rows on each shard",
+        );
+    }
 }
 
 fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {

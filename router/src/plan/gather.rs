@@ -27,7 +27,7 @@ use fetch::{TableFetch, Uses};
 use opened_once::opened_once;
 use schedule::TableRead;
 use searches::Searches;
-use sql::ident::name_of;
+use sql::ident::{name_of, quote_name, quote_qualified};
 use sql::splice::excerpt;
 use sql::{Lexed, Op, TokenKind, TokenRange};
 use std::collections::BTreeSet;
@@ -80,6 +80,30 @@ pub struct Copied {
     pub fetches: Vec<TableFetch>,
     /// The locking clause that they are read with; empty for none.
     pub lock: Vec<u8>,
+}
+
+impl Copied {
+    /// The rows of its copy whose partners in other tables are needed, as a table of FROM. Of the first rows
+    /// of each shard, those of all shards do.
+    pub fn with_partners(&self, column: &str) -> String {
+        let name = &self.table.name;
+        let table = quote_qualified(&name.database, &name.table);
+        match &self.fetches[..] {
+            [
+                TableFetch {
+                    first: Some(first),
+                    is_total: true,
+                    ..
+                },
+            ] => {
+                format!(
+                    "(SELECT {} FROM {table} {first}) AS first_rows",
+                    quote_name(column)
+                )
+            }
+            _ => table,
+        }
+    }
 }
 
 /// Where the rows are.

@@ -2,6 +2,8 @@
 
 mod duplicate;
 mod gives_id;
+mod nulls;
+mod of_query;
 mod route;
 mod split;
 
@@ -19,8 +21,9 @@ use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
 use sql::lexer::Token;
 use std::sync::Arc;
 
-pub(super) use duplicate::{check_on_duplicate, column_of_query};
+pub(super) use duplicate::check_on_duplicate;
 pub(super) use gives_id::gives_id;
+pub(super) use of_query::columns_of_query;
 pub use route::{InsertRoute, RowId, RowIds};
 pub use split::{Param, Part, PartSql};
 
@@ -39,6 +42,7 @@ pub struct InsertPlan {
     auto: Option<Option<usize>>,
     /// Values that each row must have.
     width: usize,
+    nulls: Option<Box<nulls::Nulls>>,
 }
 
 /// Plans an INSERT or REPLACE.
@@ -61,12 +65,13 @@ pub(super) fn plan(read: Read<'_>, insert: &Insert) -> Result<Plan, Refusal> {
     if has_query || differs || is_untold {
         return read.staged_insert(insert, table);
     }
-    let planned = sharded(read, table, insert)?;
+    let mut planned = sharded(read, table, insert)?;
     if planned.is_computed()
         && let Ok(staged) = read.staged_insert(insert, table)
     {
         return Ok(staged);
     }
+    planned.nulls = planned.nulls(read);
     Ok(Plan::Insert(Box::new(planned)))
 }
 
@@ -168,6 +173,7 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
         key,
         auto,
         width,
+        nulls: None,
     })
 }
 

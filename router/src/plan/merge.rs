@@ -5,6 +5,7 @@ mod computed;
 mod distinct;
 mod expressions;
 mod find;
+mod first_locked;
 mod group;
 mod having;
 mod partial;
@@ -17,6 +18,7 @@ use crate::args::Source;
 use crate::plan::Read;
 use sql::TokenRange;
 
+pub use first_locked::FirstLocked;
 pub use partial::{Partial, PartialRoute};
 pub use route::{ColumnAt, HavingValue, MergeRoute, SortKey};
 
@@ -39,6 +41,8 @@ pub struct Merge {
     groups: Option<GroupMerge>,
     /// Pairs of literals that must be equal: a plan serves texts with other values too.
     equal: Vec<(u32, u32)>,
+    /// It locks, and may look first where its rows are.
+    looks_first: bool,
 }
 
 /// A column that is added to what is selected.
@@ -211,10 +215,14 @@ impl Read<'_> {
         }
         let find = || find::Finder::new(a);
         let merge = find()?.merge();
-        match traits.calc_found_rows {
+        let merge = match traits.calc_found_rows {
             // Shards can count whole groups, and send the first ones alone.
             true => find()?.whole_groups().or(merge)?.counting_all(),
             false => merge.or_else(|| find()?.whole_groups()),
-        }
+        };
+        Some(Merge {
+            looks_first: self.can_look_first(a),
+            ..merge?
+        })
     }
 }

@@ -67,7 +67,7 @@ impl Read<'_> {
                 self.forward(statement, Target::Fixed(s))
             }
             // No table of the catalog: the database's shard answers, errors included.
-            (_, Common::Nothing) => self.forward(statement, Target::Fixed(self.default_shard()?)),
+            (_, Common::Nothing) => self.forward(statement, Target::Fixed(self.home(statement)?)),
             (_, Common::Reference) if is_read(statement, self.traits) => {
                 self.forward(statement, self.any_copy())
             }
@@ -118,6 +118,21 @@ impl Read<'_> {
             }
             _ => Err(other_statement(statement, common)),
         }
+    }
+
+    /// Where a statement without tables runs. A procedure is on the default shard of its own database, which
+    /// need not be the session's.
+    fn home(self, statement: &Statement) -> Result<ShardId, Refusal> {
+        if *statement != Statement::Call {
+            return self.default_shard();
+        }
+        let called = crate::routine::called(self.text, self.tokens);
+        let database = called.first().and_then(|(database, _)| database.as_deref());
+        let shard = self
+            .ctx
+            .catalog
+            .default_shard(database.or(self.ctx.database));
+        shard.ok_or_else(no_shards)
     }
 
     /// Where reference tables are read. Locks exclude each other only if all are taken on the same copy.

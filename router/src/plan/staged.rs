@@ -1,6 +1,8 @@
 //! Writes that no shard can do with its own rows alone: the statement runs on copies of the rows that it may
 //! use, and what it changed there is then changed on the shards.
 
+mod triggers;
+
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
@@ -9,18 +11,18 @@ use crate::analyze::instance::{Has, TableInstance};
 use crate::names::{Named, named};
 use crate::plan::forward::Together;
 use crate::plan::gather::GatherRoute;
+use crate::plan::gather::fetch::TableFetch;
 use crate::plan::gather::opened_once::reads_changed;
-use crate::plan::insert::column_of_query;
+use crate::plan::insert::columns_of_query;
 use crate::plan::{Access, Forward, Keyed, Plan, Read, Target};
 use crate::traits::{Traits, is_word};
 use catalog::SameName;
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use errors::{Cause, ErrorClass, InsertError, Obstacle, ReadError, WriteError};
-use sql::ident::name_of;
+use sql::TokenRange;
 use sql::insert::{Insert, InsertSource};
 use sql::load::Load;
-use sql::{Op, TokenKind, TokenRange};
 use sqlparser::ast::{Delete, Expr, FromTable, Ident};
 use std::sync::Arc;
 
@@ -36,6 +38,8 @@ pub struct Staged {
     pub effect: StagedEffect,
     /// The client gets the rows that go.
     pub returning: bool,
+    /// UPDATE IGNORE or DELETE IGNORE.
+    pub ignores: bool,
 }
 
 /// How the rows of a target change.
@@ -56,6 +60,8 @@ pub struct Added {
     pub ignore: bool,
     /// ON DUPLICATE KEY UPDATE with what follows it.
     pub on_duplicate: Option<TokenRange>,
+    /// Columns of the query in it, each with what the shards get in its place.
+    pub of_query: Vec<(TokenRange, String)>,
     /// RETURNING with what follows it; never with IGNORE or the former.
     pub returning: Option<TokenRange>,
     /// Parameters of the statement in front of these.
@@ -79,6 +85,22 @@ pub struct StageRoute {
 }
 
 impl StageRoute {
+    /// The same with all rows of the tables that change: any of them may be in the way of another.
+    pub fn with_whole_targets(&self) -> Self {
+        let mut whole = self.clone();
+        for copied in &mut whole.copies.tables {
+            let mut targets = self.staged.targets.iter();
+            let Some(table) = targets.find(|t| t.name == copied.table.name) else {
+                continue;
+            };
+            copied.fetches = vec![TableFetch::default()];
+            if let Some(sharding) = table.sharding() {
+                copied.shards = sharding.shards().into();
+            }
+        }
+        whole
+    }
+
     /// A shard that has all tables of the statement, to prepare it on.
     pub(super) fn shard_to_prepare_on(&self, catalog: &Catalog) -> Option<ShardId> {
         let copied = self.copies.tables.iter().map(|c| &c.table.name);
@@ -180,6 +202,11 @@ impl Read<'_> {
             targets: self.targets(analysis),
             effect: StagedEffect::Changed,
             returning: self.has_word(b"RETURNING"),
+            ignores: self
+                .tokens
+                .iter()
+                .take(4)
+                .any(|t| is_word(self.text, *t, b"IGNORE")),
         };
         let assignments = analysis.and_then(|a| a.blocks.first());
         let assignments = assignments.map_or(&[][..], |b| &b.assignments);
@@ -265,10 +292,7 @@ impl Read<'_> {
             return Err(refusal.clone());
         }
         let analysis = analysis.as_ref().filter(|a| a.refusal.is_none());
-        if let Some(column) = column_of_query(self, (insert, table), (&names, analysis)) {
-            let table = table.name.to_string();
-            return Err(InsertError::DuplicateFromSource { column, table }.into());
-        }
+        let of_query = columns_of_query(self, (insert, table), (&names, analysis))?;
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
         let staged = Staged {
             targets: vec![table.clone()],
@@ -276,10 +300,12 @@ impl Read<'_> {
                 replace: insert.replace,
                 ignore: insert.ignore,
                 on_duplicate: insert.on_duplicate.as_ref().map(|_| tail),
+                of_query,
                 returning: insert.returning.then_some(tail),
                 params_before: insert.params_in_rows,
             }),
             returning: false,
+            ignores: false,
         };
         let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
         let why = match insert.source {
@@ -332,10 +358,12 @@ impl Read<'_> {
                 replace: load.replace,
                 ignore: !load.replace,
                 on_duplicate: None,
+                of_query: Vec::new(),
                 returning: None,
                 params_before: 0,
             }),
             returning: false,
+            ignores: false,
         };
         let why = "its rows go to several shards".to_string();
         let together = self.staged(computed, Vec::new(), None, why, staged)?;
@@ -358,22 +386,6 @@ impl Read<'_> {
             let (column, table) = ("a subquery".to_string(), table.name.to_string());
             return Err(InsertError::DuplicateFromSource { column, table }.into());
         }
-        let name = |at: usize| self.tokens.get(at).and_then(|t| name_of(self.text, *t));
-        let is_dot = |at: usize| {
-            let token = self.tokens.get(at);
-            token.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
-        };
-        for at in insert.tail as usize..self.tokens.len() {
-            // `table.column`, also behind a database.
-            let (true, false, Some(of)) = (is_dot(at + 1), is_dot(at + 3), name(at)) else {
-                continue;
-            };
-            if !of.is_name(&table.name.table) {
-                let (column, table) = (name(at + 2).unwrap_or_default(), table.name.to_string());
-                let column = format!("{of}.{column}");
-                return Err(InsertError::DuplicateFromSource { column, table }.into());
-            }
-        }
         Ok(())
     }
 
@@ -394,11 +406,7 @@ impl Read<'_> {
             let block = "on copies of rows, changes need MySQL 8.0.23".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        let triggered = |t: &&Arc<Table>| !t.definition.triggers.is_empty();
-        if let Some(table) = staged.targets.iter().find(triggered) {
-            let table = table.name.to_string();
-            return Err(WriteError::StagedTrigger { table }.into());
-        }
+        self.check_triggers(source, &staged)?;
         let mut gather = source.copies(keyed, analysis, why)?;
         let changed = gather.tables.iter_mut();
         changed

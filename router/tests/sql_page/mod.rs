@@ -42,7 +42,7 @@ const SECTIONS: [(&str, &[&str], &str); 7] = [
         "Gathered",
         &["gather"],
         "The rows and columns that may matter are copied to one shard, where the statement runs: up to\n\
-         `[pool] gather_rows_max` and `gather_bytes_max`.",
+         `[pool] gather_rows_max`, `gather_bytes_max` and `gather_timeout_ms`.",
     ),
     (
         "Written by way of copies",

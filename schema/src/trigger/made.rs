@@ -1,4 +1,4 @@
-//! Triggers that see their row alone are made again where their table gets a copy.
+//! Triggers whose every word is known are made again where their table gets a copy.
 
 use catalog::TableName;
 use catalog::definition::{OfRow, Trigger};
@@ -74,7 +74,7 @@ pub async fn names(conn: &mut ServerConn, table: &TableName) -> Result<Vec<Strin
 }
 
 /// The user of the cluster who defined a trigger; `None` for an account that only its server knew. Since it
-/// sees its own row alone, it does not matter then whose rights it has.
+/// does nothing but what its text says, it does not matter then whose rights it has.
 pub fn definer_of(of_row: &OfRow) -> Option<Definer> {
     Definer::read(&of_row.definer)
 }

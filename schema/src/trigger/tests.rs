@@ -86,8 +86,21 @@ fn what_sees_other_rows_or_the_session_is_not_of_the_row() {
     for body in [
         "INSERT INTO log VALUES (NEW.id)",
         "UPDATE totals SET n = n + 1",
-        "DELETE FROM t WHERE id = OLD.id",
-        "SET NEW.v = (SELECT MAX(v) FROM t)",
+        "DELETE FROM d.t WHERE id = OLD.id",
+        "DELETE t FROM t, u WHERE id = OLD.id",
+        "DELETE FROM t WHERE id = OLD.id LIMIT 1",
+        "UPDATE t, u SET v = 1 WHERE id = OLD.id",
+        "INSERT INTO t (id) VALUES (NEW.id), (2)",
+        "INSERT INTO t (id) SELECT id FROM u",
+        "INSERT INTO t (id, v) VALUES (NEW.id, f(1))",
+        "INSERT INTO t (id, v) VALUES (NEW.id, NEXT VALUE FOR s)",
+        "SET NEW.v = (SELECT MAX(v) FROM t, u)",
+        "SET NEW.v = (SELECT v FROM t WHERE id = NEW.id UNION SELECT v FROM u)",
+        "SELECT v INTO sql_mode FROM t",
+        "SELECT v FROM t WHERE id = 1 INTO OUTFILE 'a'",
+        "INSERT",
+        "INSERT INTO t (",
+        "UPDATE t SET WHERE",
         "SET NEW.v = (SELECT(MAX(v))FROM(date))",
         "SET NEW.v = EXISTS (TABLE date)",
         "SET NEW.v = f(1)",
@@ -134,4 +147,35 @@ fn the_mode_says_what_a_body_means() {
             .of_row
             .is_some()
     );
+}
+
+#[test]
+fn only_what_holds_of_every_row_places_a_statement() {
+    let is_placed = |body: &str| {
+        let others = trigger(body).of_row.expect(body).others;
+        let key = ("k".to_string(), "id".to_string());
+        others.iter().all(|o| o.equal.contains(&key))
+    };
+    for body in [
+        "INSERT INTO t (v, k) VALUES (REPLACE(NEW.v, 'a', 'b'), NEW.id)",
+        "INSERT INTO t SET k = NEW.id, n = 1 ON DUPLICATE KEY UPDATE n = n + VALUES(n)",
+        "UPDATE t SET n = n + 1, m = 2 WHERE (n < 1 OR n > 2) AND NEW.id = `k`",
+        "IF EXISTS (SELECT 1 FROM t WHERE k = OLD.id) THEN DELETE FROM u WHERE k = OLD.id; END IF",
+    ] {
+        assert!(is_placed(body), "{body}");
+    }
+    for body in [
+        "INSERT INTO t (k) VALUES (NEW.id + 1)",
+        "DELETE FROM t",
+        "DELETE FROM t WHERE k = OLD.id + 1",
+        "DELETE FROM t WHERE NOT k = OLD.id",
+        "DELETE FROM t WHERE n = 1 OR n = 2 AND k = OLD.id",
+        "DELETE FROM t WHERE n = 1 || n = 2 AND k = OLD.id",
+        "DELETE FROM t WHERE n BETWEEN 1 AND k = OLD.id",
+        "DELETE FROM t WHERE CASE WHEN n AND k = OLD.id AND n THEN 0 ELSE 1 END",
+        "UPDATE t SET n = (SELECT MAX(n) FROM u) WHERE k = NEW.id",
+        "BEGIN DECLARE k INT; DELETE FROM t WHERE k = OLD.id; END",
+    ] {
+        assert!(!is_placed(body), "{body}");
+    }
 }

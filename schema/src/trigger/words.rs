@@ -22,3 +22,7 @@ pub(super) const TYPES: &str = "\
 
 /// Words of statements that may change more of a session than rows.
 pub(super) const CHANGES: &str = "CALL PREPARE EXECUTE TEMPORARY SESSION LOCAL GLOBAL";
+
+/// Words that are values, also where a table has a column of that name.
+pub(super) const VALUES: &str =
+    "CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP FALSE NULL TRUE UTC_DATE UTC_TIME UTC_TIMESTAMP";

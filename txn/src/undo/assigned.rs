@@ -39,7 +39,8 @@ impl Assigned {
         let mut known: Vec<(&Trigger, &OfRow)> = Vec::new();
         for trigger in triggers {
             // One that refuses changes may refuse the way back.
-            let only_assigns = |t: &&OfRow| !t.body.to_ascii_uppercase().contains("SIGNAL");
+            let only_assigns =
+                |t: &&OfRow| t.others.is_empty() && !t.body.to_ascii_uppercase().contains("SIGNAL");
             let of_row = trigger.of_row.as_ref().filter(only_assigns);
             let of_row = of_row.ok_or_else(|| NotUndoable::Trigger(trigger.name.clone()))?;
             known.push((trigger, of_row));

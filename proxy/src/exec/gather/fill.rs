@@ -22,6 +22,7 @@ use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetShadow, TargetUse, target};
 use shard::{Batch, ServerConn, StreamEnd};
 use sql::Flavor;
+use std::time::Duration;
 
 /// ER_BAD_FIELD_ERROR.
 const UNKNOWN_COLUMN: u16 = 1054;
@@ -58,6 +59,19 @@ impl Budget {
     }
 }
 
+/// Ends the copying of rows when it has taken as long as it may.
+async fn in_time<T>(
+    worker: &Worker,
+    work: impl Future<Output = Result<T, Stop>>,
+) -> Result<T, Stop> {
+    match worker.shared.pool.gather_timeout_ms {
+        0 => work.await,
+        ms => tokio::time::timeout(Duration::from_millis(ms), work)
+            .await
+            .unwrap_or_else(|_| Err(Refusal::from(ReadError::GatherTime { ms }).into())),
+    }
+}
+
 /// What was copied.
 pub(in crate::exec) struct Filled {
     pub bytes: usize,
@@ -68,6 +82,18 @@ pub(in crate::exec) struct Filled {
 /// Makes and fills the stand-ins of all tables. Where the statement changes some, the rows are locked as one
 /// server would lock them.
 pub(in crate::exec) async fn all(
+    worker: &Worker,
+    client: &ClientState,
+    branches: &mut Branches,
+    scratch: &mut Scratch,
+    statement: (&Catalog, &GatherRoute, Option<&Bound<'_>>),
+    staged: Option<&Staged>,
+) -> Result<Filled, Stop> {
+    let work = tables(worker, client, branches, scratch, statement, staged);
+    in_time(worker, work).await
+}
+
+async fn tables(
     worker: &Worker,
     client: &ClientState,
     branches: &mut Branches,
@@ -90,7 +116,7 @@ pub(in crate::exec) async fn all(
     while let Some(step) = schedule.step() {
         let read = match &step {
             FetchStep::Keys(source, link) => {
-                let keys = reduce::keys((worker, client), scratch, &source.table.name, link);
+                let keys = reduce::keys((worker, client), scratch, source, link);
                 schedule.note_keys(link, keys.await?.as_ref());
                 continue;
             }
@@ -224,7 +250,8 @@ pub(in crate::exec) async fn selected(
 ) -> Result<(usize, u32), Stop> {
     let mut budget = Budget::new(worker);
     let mut sources = Sources::new(worker, client, branches, (1, true)).for_client_text();
-    let warnings = from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await?;
+    let work = from_shards(&mut sources, scratch, batch, (query, bound), &mut budget);
+    let warnings = in_time(worker, work).await?;
     sources.close().await?;
     Ok((budget.bytes, warnings))
 }

@@ -1,16 +1,16 @@
 //! What servers are asked so that fewer rows are copied: how many rows a read would give, and which values a
 //! copy has.
 
-use super::scratch::{Scratch, copying, quoted};
+use super::scratch::{Scratch, copying};
 use super::select::{Selected, start};
 use super::source::Sources;
 use crate::exec::bound::Bound;
 use crate::session::Stop;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::TableName;
 use router::analyze::link::Link;
 use router::args::ParamRef;
+use router::plan::gather::Copied;
 use router::plan::gather::key_set::KeySet;
 use router::plan::gather::schedule::KEY_SET_BYTES_MAX;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
@@ -25,14 +25,14 @@ const UNINDEXED_ONE_OF: u64 = 10;
 pub(super) async fn keys(
     (worker, client): (&Worker, &ClientState),
     scratch: &mut Scratch,
-    table: &TableName,
+    source: &Copied,
     link: &Link,
 ) -> Result<Option<KeySet>, Stop> {
     let (which, max) = match link.is_scalar {
         true => ("ALL", 1),
         false => ("DISTINCT", worker.shared.pool.gather_keys_max),
     };
-    let (column, table) = (quote_name(&link.from.1), quoted(table));
+    let (column, table) = (quote_name(&link.from.1), source.with_partners(&link.from.1));
     let select = format!(
         "SELECT {which} {column} FROM {table} LIMIT {}",
         max.saturating_add(1)

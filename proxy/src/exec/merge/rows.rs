@@ -6,10 +6,9 @@ use super::sort::{Sorted, compare};
 use super::value::Value;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::registry::SessionInfo;
-use crate::session::branches::Branches;
+use crate::session::Stop;
 use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use crate::session::waiting::unless_ended;
-use crate::session::{Session, Stop};
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{AvailabilityError, ReadError};
@@ -18,17 +17,21 @@ use wire::Malformed;
 use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
 
+/// Bytes of rows that may be held back.
+const HELD_BYTES_MAX: usize = 4 << 20;
+
 /// Merges the answers of one statement.
-pub(super) struct Merge<'s> {
+pub(super) struct Merge<'s, C> {
     worker: &'s Worker,
     io: &'s mut ClientIo,
     info: &'s SessionInfo,
-    branches: &'s mut Branches,
+    conns: &'s mut C,
     streams: &'s mut Streams,
     /// The keys of the row that each stream is at; `None` at its end.
     heads: Vec<Option<Vec<Value>>>,
-    /// Which streams had a row of the order so far.
-    used: Vec<bool>,
+    pub taken: Taken,
+    /// Nothing goes to the client yet; with the limits of streams, to go beyond which ends the merge.
+    pub held_back: Option<&'s [u64]>,
     status: u16,
     writer: Option<ResultWriter>,
     /// The client has something of the answer.
@@ -44,27 +47,38 @@ pub(super) struct Merge<'s> {
     groups: u64,
 }
 
-impl<'s> Merge<'s> {
+/// The rows of the order so far, those of the offset among them.
+pub(super) struct Taken {
+    /// How many each stream gave.
+    pub counts: Vec<u64>,
+    /// The stream that gave the last.
+    pub last: usize,
+    /// Their keys, while they are held back.
+    pub keys: Vec<Vec<Value>>,
+    bytes: usize,
+}
+
+impl<'s, C: ServerConns> Merge<'s, C> {
     /// At the start of the answers.
     pub(super) fn of(
-        s: &'s mut Session,
+        (worker, io, info): (&'s Worker, &'s mut ClientIo, &'s SessionInfo),
+        conns: &'s mut C,
         streams: &'s mut Streams,
         status: u16,
         counts_all: bool,
     ) -> Self {
-        let Session {
-            worker,
-            io,
-            client,
-            branches,
-            ..
-        } = s;
         Self {
             worker,
             io,
-            info: &client.info,
-            branches,
-            used: vec![false; streams.len()],
+            info,
+            conns,
+            taken: Taken {
+                counts: vec![0; streams.len()],
+                last: 0,
+                keys: Vec::new(),
+                bytes: 0,
+            },
+            held_back: None,
             heads: vec![None; streams.len()],
             streams,
             status,
@@ -87,7 +101,7 @@ impl<'s> Merge<'s> {
     ) -> Result<ResultWriter, End> {
         (self.offset, self.limit) = (route.offset, route.limit);
         for n in 0..self.streams.len() {
-            let opened = self.streams.open(n, self.branches);
+            let opened = self.streams.open(n, self.conns);
             unless_ended(self.worker, self.io, self.info, opened).await??;
         }
         let columns = self.streams.get(0).1.columns().to_vec();
@@ -141,10 +155,10 @@ impl<'s> Merge<'s> {
         self.seen = 0;
         for n in 0..self.streams.len() {
             while self.streams.get(n).1.end().is_none() {
-                let next = self.streams.next_of(n, self.branches);
+                let next = self.streams.next_of(n, self.conns);
                 unless_ended(self.worker, self.io, self.info, next).await??;
             }
-            let conn = self.branches.server_conn(self.streams.get(n).0)?;
+            let conn = self.conns.server_conn(self.streams.get(n).0)?;
             let found = conn.found_rows().await?;
             self.seen += found.ok_or_else(|| conn.broken("FOUND_ROWS() without a number"))?;
         }
@@ -161,8 +175,8 @@ impl<'s> Merge<'s> {
 
     /// Shards of which no row was needed.
     pub(super) fn unused(&self) -> Vec<ShardId> {
-        (0..self.used.len())
-            .filter(|n| !self.used[*n])
+        (0..self.streams.len())
+            .filter(|n| self.taken.counts[*n] == 0)
             .map(|n| self.streams.get(n).0)
             .collect()
     }
@@ -299,17 +313,21 @@ impl<'s> Merge<'s> {
 
     /// Moves a stream to its next row.
     async fn advance(&mut self, fit: &Fit, n: usize) -> Result<(), End> {
-        let more = match self.streams.try_next_of(n, self.branches).await? {
+        let more = match self.streams.try_next_of(n, self.conns).await? {
             Some(more) => more,
             None => {
                 // What is there goes out while this waits.
                 if fit.groups.is_none() && self.writer.as_ref().is_some_and(|w| w.rows > 0) {
                     self.flush().await?;
                 }
-                let next = self.streams.next_of(n, self.branches);
+                let next = self.streams.next_of(n, self.conns);
                 unless_ended(self.worker, self.io, self.info, next).await??
             }
         };
+        let limit = self.held_back.and_then(|limits| limits.get(n));
+        if !more && limit == Some(&self.taken.counts[n]) && !self.is_over() {
+            return Err(End::Unproven);
+        }
         self.heads[n] = match more {
             false => None,
             true => {
@@ -327,7 +345,7 @@ impl<'s> Merge<'s> {
             Ok(value) => Ok(value),
             Err(e) => {
                 let shard = self.streams.get(n).0;
-                Err(self.branches.server_conn(shard)?.broken(e).into())
+                Err(self.conns.server_conn(shard)?.broken(e).into())
             }
         }
     }
@@ -352,7 +370,15 @@ impl<'s> Merge<'s> {
 
     /// Sends the row that a stream is at, without the columns that were added.
     async fn pass(&mut self, fit: &Fit, n: usize) -> Result<(), End> {
-        self.used[n] = true;
+        self.taken.counts[n] += 1;
+        if self.held_back.is_some() {
+            self.taken.last = n;
+            self.taken.keys.extend(self.heads[n].clone());
+            self.taken.bytes += self.streams.get(n).1.row().len();
+            if self.taken.bytes > HELD_BYTES_MAX {
+                return Err(End::Unproven);
+            }
+        }
         self.seen += 1;
         if self.seen <= self.offset {
             return Ok(());
@@ -402,6 +428,9 @@ impl<'s> Merge<'s> {
     }
 
     async fn flush(&mut self) -> Result<(), End> {
+        if self.held_back.is_some() {
+            return Ok(());
+        }
         self.is_flushed = true;
         Ok(self.io.flush().await.map_err(|_| Stop::Gone)?)
     }
@@ -413,6 +442,8 @@ pub(super) enum End {
     Unfit,
     /// Rows of one group show themselves differently: one server would choose by the order of its rows.
     Ambiguous,
+    /// Rows that are held back may not be the first, or are too many bytes for that.
+    Unproven,
     /// Values are longer than servers keep them: the error for a client that has rows already.
     Cut(ReadError),
 }

@@ -7,8 +7,8 @@ use super::writer::{Options, Statement, Sum, Writer};
 use crate::exec::gather::scratch::{Scratch, quoted};
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
-use crate::exec::write::{Duplicates, now_text};
-use crate::exec::{Run, insert, stored_id};
+use crate::exec::write::{Duplicates, common_time};
+use crate::exec::{Run, new_ids, stored_id};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
@@ -18,6 +18,7 @@ use router::plan::gather::as_bytes::AsBytes;
 use router::plan::staged::Added;
 use schema::target::ROW;
 use shard::StreamEnd;
+use sql::TokenRange;
 use sql::ident::quote_name;
 use sql::splice::excerpt;
 use wire::column::{ResultColumn, column_type};
@@ -48,11 +49,14 @@ pub(super) async fn write(
     let given = ids.as_ref().and_then(|ids| ids.given.clone());
     let drawn = given.as_ref().map_or(&[][..], |ids| ids.as_slice());
     let tail = tail(added, run);
+    let mut events = one.table.definition.triggers.iter().map(|t| &t.event);
+    let has_triggers = events.any(|e| e.ends_with("INSERT") || added.replace);
+    let clock = common_time(s);
     let settings = client_settings(&s.worker, &s.client);
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
-    if !tail.is_empty() {
-        // What it says of the rows must mean the same there.
+    if !tail.is_empty() || has_triggers {
+        // What it says of the rows must mean the same there, and so must the time zone to triggers.
         sources = sources.with_client_settings();
         scratch.conn()?.plan_session(&settings, None);
     }
@@ -63,7 +67,7 @@ pub(super) async fn write(
             true => Duplicates::Ignored,
             false => Duplicates::Changed,
         },
-        clock: now_text().filter(|_| counted.is_some()),
+        clock: clock.filter(|_| counted.is_some() || has_triggers),
         behind: run
             .bound
             .filter(|_| !tail.is_empty())
@@ -224,7 +228,7 @@ async fn ids(s: &mut Session, scratch: &mut Scratch, one: &Changing) -> Result<O
         }
         let drawn = match missing {
             0 => Vec::new(),
-            n => insert::consecutive(s, &one.table, n).await?,
+            n => new_ids::consecutive(s, &one.table, n).await?,
         };
         given = Some(drawn.into_iter());
     }
@@ -237,13 +241,23 @@ async fn ids(s: &mut Session, scratch: &mut Scratch, one: &Changing) -> Result<O
     }))
 }
 
-/// ON DUPLICATE KEY UPDATE, as the client wrote it.
+/// ON DUPLICATE KEY UPDATE, as the client wrote it, but for columns of the query.
 fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
     let Some(range) = added.on_duplicate else {
         return Vec::new();
     };
-    let mut out = vec![b' '];
-    out.extend_from_slice(&excerpt(run.text, &run.lexed.tokens, range));
+    let (mut out, mut at) = (vec![b' '], range.start);
+    let put = |out: &mut Vec<u8>, part: TokenRange| {
+        if !part.is_empty() {
+            out.extend_from_slice(&excerpt(run.text, &run.lexed.tokens, part));
+        }
+    };
+    for (column, value) in &added.of_query {
+        put(&mut out, TokenRange::new(at, column.start));
+        out.extend_from_slice(value.as_bytes());
+        at = column.end;
+    }
+    put(&mut out, TokenRange::new(at, range.end));
     out
 }
 

@@ -6,7 +6,7 @@ use super::writer::{Options, Statement, Writer};
 use crate::exec::Run;
 use crate::exec::gather::scratch::{Scratch, quoted};
 use crate::exec::gather::select::start;
-use crate::exec::gather::source::Sources;
+use crate::exec::gather::source::{Sources, client_settings};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Catalog, SameName, Table, TableName};
@@ -178,7 +178,15 @@ pub(super) async fn write(
     run: Run<'_>,
 ) -> Result<(), Stop> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let sources = Sources::new(worker, client, branches, (1, false)).writing();
+    let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
+    let mut triggers = one.table.definition.triggers.iter();
+    if triggers.any(|t| t.event.ends_with("DELETE")) {
+        // They see times in the client's zone.
+        sources = sources.with_client_settings();
+        scratch
+            .conn()?
+            .plan_session(&client_settings(worker, client), None);
+    }
     let options = Options {
         counted: counted(run.catalog, &one.table),
         ..Default::default()

@@ -4,7 +4,7 @@ use super::check::check_definition;
 use super::steps::shards_of;
 use crate::Refusal;
 use crate::traits::is_word;
-use catalog::{Catalog, KeyType, Placement, SameName, Table};
+use catalog::{Catalog, KeyType, Placement, SameName, Table, TableName};
 use errors::{DdlError, RuleObstacle};
 use sql::Token;
 use sql::ddl::AlterAction;
@@ -20,6 +20,12 @@ pub fn check_alter(
     check_definition(text, tokens, table.placement == Placement::Reference)?;
     let has = |word: &[u8]| tokens.iter().any(|t| is_word(text, *t, word));
     let (name, is_sharded) = (|| table.name.to_string(), table.sharding().is_some());
+    let renames = actions
+        .iter()
+        .any(|a| matches!(a, AlterAction::RenameTo(_)));
+    if renames || has(b"AUTO_INCREMENT") && table.auto_increment.is_none() {
+        check_unused(catalog, &table.name, &[])?;
+    }
     for action in actions {
         let refused = match action {
             AlterAction::Column(column) => {
@@ -47,6 +53,26 @@ pub fn check_alter(
     match has_text_key && (has(b"CONVERT") || has(b"COLLATE") || has(b"CHARSET")) {
         true => Err(DdlError::KeyCollation { table: name() }.into()),
         false => Ok(()),
+    }
+}
+
+/// No trigger of a sharded table counts on where a table's rows are, but for those of tables that go too.
+pub fn check_unused(
+    catalog: &Catalog,
+    name: &TableName,
+    going: &[TableName],
+) -> Result<(), Refusal> {
+    match catalog
+        .triggers_using(name)
+        .find(|(of, _)| !going.contains(of))
+    {
+        Some((of, trigger)) => Err(DdlError::UsedByTrigger {
+            table: name.to_string(),
+            trigger: trigger.name.clone(),
+            of: of.to_string(),
+        }
+        .into()),
+        None => Ok(()),
     }
 }
 

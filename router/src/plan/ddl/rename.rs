@@ -1,5 +1,6 @@
 //! RENAME TABLE: which tables get which names, on which shards.
 
+use super::alter::check_unused;
 use super::steps::shards_of;
 use crate::Refusal;
 use catalog::{Catalog, Placement, ShardId, TableName};
@@ -46,6 +47,7 @@ impl Renames {
                 let table = to.to_string();
                 return Err(DdlError::RenameOtherwisePlaced { table }.into());
             }
+            check_unused(catalog, &from, &[])?;
             let shards = shards_of(catalog, table);
             if !out.pairs.is_empty() && out.shards != shards {
                 return Err(DdlError::RenameApart.into());

@@ -37,6 +37,8 @@ pub struct TableFetch {
     pub links: Vec<Link>,
     /// ORDER BY and LIMIT, if the first rows of each shard do.
     pub first: Option<String>,
+    /// No rows tie in that order: the first ones of the copy are those that the statement uses.
+    pub is_total: bool,
 }
 
 impl Uses {
@@ -100,6 +102,7 @@ impl TableUse {
             filter: FilterText::joined(sent, " AND "),
             links: self.links.clone(),
             first: first.and_then(|first| order_and_limit(first, args)),
+            is_total: first.is_some_and(|first| first.is_total),
         }
     }
 }

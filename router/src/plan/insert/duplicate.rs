@@ -2,15 +2,11 @@
 //! and the key to what it is.
 
 use crate::Refusal;
-use crate::analyze::Analysis;
-use crate::names::Named;
 use crate::plan::Read;
-use crate::traits::is_word;
 use catalog::SameName;
 use catalog::Table;
 use errors::InsertError;
 use sql::cursor::Cursor;
-use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource};
 use sql::lexer::{Op, TokenKind};
 
@@ -64,42 +60,6 @@ pub(in crate::plan) fn check_on_duplicate(
         }
     }
     Ok(())
-}
-
-/// A name without a table in ON DUPLICATE KEY UPDATE that is a column of the query alone: the shards, where
-/// the clause runs, do not know it.
-pub(in crate::plan) fn column_of_query(
-    read: Read<'_>,
-    (insert, table): (&Insert, &Table),
-    (names, analysis): (&Named, Option<&Analysis<'_>>),
-) -> Option<String> {
-    insert.on_duplicate.as_ref()?;
-    let kind = |at: usize| read.tokens.get(at).map(|t| t.kind);
-    let is_of_query = |name: &str| {
-        // Derived tables name their columns themselves.
-        let inside = analysis
-            .iter()
-            .flat_map(|a| a.blocks.iter().filter(|b| b.query != Some(0)));
-        let mut aliases = inside.flat_map(|b| &b.items).filter_map(|item| item.alias);
-        let instances = analysis.iter().flat_map(|a| &a.instances);
-        instances
-            .flat_map(|i| &i.column_names)
-            .any(|c| c.is_name(name))
-            || aliases.any(|alias| alias.value.is_name(name))
-            || names.tables.iter().any(|t| t.has_column(name))
-    };
-    let tail = insert.tail as usize..read.tokens.len();
-    let tail = tail.skip_while(|at| !is_word(read.text, read.tokens[*at], b"UPDATE"));
-    tail.skip(1).find_map(|at| {
-        let is_part = matches!(kind(at + 1), Some(TokenKind::Op(Op::Dot | Op::LParen)));
-        // INTERVAL 1 DAY.
-        let is_keyword = matches!(
-            kind(at - 1),
-            Some(TokenKind::Int | TokenKind::Param | TokenKind::Op(Op::Dot | Op::RParen))
-        );
-        let name = name_of(read.text, read.tokens[at]).filter(|_| !is_part && !is_keyword)?;
-        (!table.has_column(&name) && is_of_query(&name)).then_some(name)
-    })
 }
 
 /// What a column is set to, by all assignments to it.

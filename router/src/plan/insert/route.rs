@@ -201,7 +201,7 @@ impl InsertPlan {
     }
 
     /// Each shard with its rows, ascending by shard.
-    fn place(
+    pub(super) fn place(
         &self,
         cx: &RouteContext<'_>,
         ids: &RowIds,

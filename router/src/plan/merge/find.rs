@@ -148,6 +148,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             tail,
             limit,
             groups: None,
+            looks_first: false,
             equal: self.equal,
         })
     }

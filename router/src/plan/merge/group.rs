@@ -87,6 +87,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             keys,
             tail,
             limit,
+            looks_first: false,
             groups: Some(GroupMerge {
                 keys: groups.len(),
                 columns,

@@ -1,7 +1,7 @@
 //! A merge with the values of one execution put in.
 
 use super::expressions::has_fixed_digits;
-use super::{Comparator, GroupMerge, Hidden, Key, Merge};
+use super::{Comparator, FirstLocked, GroupMerge, Hidden, Key, Merge};
 use crate::analyze::comparison::Comparison;
 use crate::args::{Args, ParamRef, Source};
 use crate::plan::forward::{RouteContext, Shards};
@@ -65,6 +65,8 @@ pub struct MergeRoute {
     pub limit: Option<u64>,
     /// Nothing else can answer it: what shards warn of adds up.
     pub is_only_way: bool,
+    /// How to lock fewer rows than LIMIT on each shard.
+    pub first_locked: Option<FirstLocked>,
 }
 
 impl Merge {
@@ -119,10 +121,9 @@ impl Merge {
         let pushed = pushed.map(|l| l.saturating_add(offset));
         // The session's own limit is for statements without one.
         let all = session.select_limit.and(self.limit).map(|_| u64::MAX);
-        let pushed = pushed.or(all);
-        Some(MergeRoute {
+        let mut route = MergeRoute {
             shards: shards.into(),
-            text: self.text(args, pushed),
+            text: self.text(args, pushed.or(all)),
             params: self.params(args),
             hidden: self.hidden.len(),
             keys,
@@ -132,7 +133,10 @@ impl Merge {
             offset,
             limit,
             is_only_way: false,
-        })
+            first_locked: None,
+        };
+        route.first_locked = pushed.and_then(|rows| self.first_locked(&route, rows, args));
+        Some(route)
     }
 
     /// Rows of one shard after those of another, no more than `limit`.
@@ -153,6 +157,7 @@ impl Merge {
             offset: 0,
             limit: Some(limit),
             is_only_way: true,
+            first_locked: None,
         }
     }
 

@@ -1,0 +1,21 @@
+//! What the shards of a merge are sent.
+
+use crate::exec::Run;
+use crate::exec::bound::statement_key;
+use crate::exec::request::Request;
+use crate::session::Session;
+use router::plan::insert::Param;
+use router::plan::merge::MergeRoute;
+
+/// A row longer than this cannot be merged: what a packet of a server can have.
+pub(super) const ROW_BYTES_MAX: usize = 1 << 30;
+
+/// A text with the parameters of the route.
+pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
+    let Some(bound) = run.bound else {
+        return Request::Query(text.into());
+    };
+    let key = statement_key(s, text, s.client.database.on_servers());
+    let params: Vec<Param> = route.params.iter().map(|n| Param::Client(*n)).collect();
+    bound.request_of(text.into(), key, &params)
+}

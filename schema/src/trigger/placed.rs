@@ -1,0 +1,72 @@
+//! Whether the other rows that a trigger uses are on the shard of its own.
+
+use catalog::definition::{OtherRows, RowAccess, TableDefinition};
+use catalog::{Catalog, KeyColumn, Placement, SameName, Sharding};
+
+/// Each statement reads a reference table, or uses rows with the row's key in a table of the same group.
+///
+/// # Errors
+/// The table of which that is not certain, and why.
+pub(crate) fn check_others<'t>(
+    (catalog, database): (&Catalog, &str),
+    own: (&Sharding, &TableDefinition),
+    others: &'t [OtherRows],
+) -> Result<(), (&'t str, &'static str)> {
+    let check = |rows: &'t OtherRows| {
+        check(catalog, database, own, rows).map_err(|why| (&*rows.table, why))
+    };
+    others.iter().try_for_each(check)
+}
+
+fn check(
+    catalog: &Catalog,
+    database: &str,
+    (own, own_definition): (&Sharding, &TableDefinition),
+    rows: &OtherRows,
+) -> Result<(), &'static str> {
+    let table = catalog.table(database, &rows.table);
+    let table = table.filter(|t| !t.is_view() && t.name.table == rows.table);
+    let table = table.ok_or("which is no table of its database")?;
+    let definition = &table.definition;
+    if !rows.columns.iter().all(|c| definition.column(c).is_some()) {
+        return Err("with a word that is none of its columns");
+    }
+    let sharding = match &table.placement {
+        Placement::Reference if rows.access == RowAccess::Reads => return Ok(()),
+        Placement::Reference => return Err("and would change one of its copies alone"),
+        Placement::Sharded(s) if s.group.id == own.group.id => s,
+        _ => return Err("which is neither in its table group nor a reference table"),
+    };
+    let is_same = |(theirs, ours): (&KeyColumn, &KeyColumn)| {
+        let mut equal = rows.equal.iter();
+        let columns = definition
+            .column(&theirs.name)
+            .zip(own_definition.column(&ours.name));
+        // A server would store another value in a narrower column.
+        equal.any(|(a, b)| a.is_name(&theirs.name) && b.is_name(&ours.name))
+            && columns.is_some_and(|(a, b)| {
+                a.data_type == b.data_type
+                    && a.collation == b.collation
+                    && (a.nullable || !b.nullable)
+            })
+    };
+    if !sharding.key.iter().zip(&own.key).all(is_same) {
+        return Err(
+            "without saying that its sharding key is that of NEW or OLD, and of the same type",
+        );
+    }
+    if rows
+        .assigns
+        .iter()
+        .any(|c| c == "_rowid" || sharding.key_index(c).is_some())
+    {
+        return Err("and assigns its sharding key");
+    }
+    let mut ids = definition.columns.iter().filter(|c| c.auto_increment);
+    match ids.any(|id| {
+        rows.access == RowAccess::Adds || rows.assigns.iter().any(|c| c.is_name(&id.name))
+    }) {
+        true => Err("whose AUTO_INCREMENT values each shard would count for itself"),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,308 @@
+//! Statements of a trigger on other rows, in the few forms that show which rows these are. Each names one
+//! table, without a database or an alias:
+//!
+//! - `INSERT [IGNORE] INTO t (a, b) VALUES (..)` or `SET a = ..`, with ON DUPLICATE KEY UPDATE; REPLACE alike
+//! - `UPDATE t SET .. WHERE ..` and `DELETE FROM t WHERE ..`
+//! - `SELECT .. [INTO variables] FROM t [WHERE ..]`
+
+use super::Body;
+use catalog::definition::{OtherRows, RowAccess};
+use sql::ident::name_of;
+use sql::{Op, TokenKind};
+use std::ops::Range;
+
+/// Words that mean no column, also where a table has one of that name.
+const NO_COLUMNS: &str = "\
+    CURRENT_ROLE CURRENT_USER EXCEPT FOR GROUP INTERSECT INTO JOIN LIMIT LOCK ORDER OVER RETURNING SELECT \
+    TABLE UNION WITH";
+
+/// Words beside which AND does not join conditions that all hold.
+const LOOSER: &str = "OR XOR BETWEEN CASE";
+
+/// Those of one body.
+pub(super) struct Statements<'a> {
+    body: Body<'a>,
+    locals: &'a [String],
+    /// Each with its tokens; inner ones stand behind those around them.
+    found: Vec<(Range<usize>, OtherRows)>,
+    /// Tokens that are a part of their forms.
+    is_read: Vec<bool>,
+}
+
+impl<'a> Statements<'a> {
+    /// `None` if one has another form.
+    pub(super) fn of(body: Body<'a>, locals: &'a [String]) -> Option<Self> {
+        let mut all = Self {
+            body,
+            locals,
+            found: Vec::new(),
+            is_read: vec![false; body.tokens.len()],
+        };
+        for (at, token) in body.tokens.iter().enumerate() {
+            let is_call = body.is_op(Some(at + 1), Op::LParen) && !body.is_word(*token, "SELECT");
+            let is_verb = body.is_one_of(*token, "INSERT REPLACE UPDATE DELETE SELECT");
+            if is_verb && !is_call && !all.is_read[at] && !body.is_op(at.checked_sub(1), Op::Dot) {
+                let tokens = at..all.end_of(at);
+                let rows = all.statement(tokens.clone())?;
+                all.found.push((tokens, rows));
+            }
+        }
+        Some(all)
+    }
+
+    /// True if nothing more is to be known of a token.
+    pub(super) fn has_read(&self, at: usize) -> bool {
+        self.is_read[at]
+    }
+
+    /// Takes a name for a column of the innermost statement around it; `None` if it is none.
+    pub(super) fn note_column(&mut self, at: usize) -> Option<()> {
+        let body = self.body;
+        let is_part = [Op::LParen, Op::Dot]
+            .iter()
+            .any(|op| body.is_op(Some(at + 1), *op));
+        let name = self
+            .name(at)
+            .filter(|_| !is_part && !body.is_one_of(body.tokens[at], NO_COLUMNS))?;
+        let (_, rows) = self
+            .found
+            .iter_mut()
+            .rfind(|(tokens, _)| tokens.contains(&at))?;
+        if !rows.columns.contains(&name) {
+            rows.columns.push(name);
+        }
+        Some(())
+    }
+
+    /// What they do.
+    pub(super) fn into_rows(self) -> Vec<OtherRows> {
+        self.found.into_iter().map(|(_, rows)| rows).collect()
+    }
+
+    fn statement(&mut self, tokens: Range<usize>) -> Option<OtherRows> {
+        let (mut at, end) = (tokens.start, tokens.end);
+        if self.eat(&mut at, "SELECT") {
+            return self.select(tokens);
+        }
+        if self.eat(&mut at, "UPDATE") {
+            let mut rows = self.table(&mut at, RowAccess::Changes)?;
+            self.eat(&mut at, "SET").then_some(())?;
+            let condition = self.find(at..end, "WHERE")?;
+            rows.assigns = self
+                .assignments(at..condition)?
+                .into_iter()
+                .map(|a| a.0)
+                .collect();
+            return self.condition(condition..end, rows);
+        }
+        if self.eat(&mut at, "DELETE") {
+            self.eat(&mut at, "FROM").then_some(())?;
+            let rows = self.table(&mut at, RowAccess::Changes)?;
+            return self.condition(at..end, rows);
+        }
+        self.is_read[at] = true;
+        self.insert(at + 1..end)
+    }
+
+    fn select(&mut self, tokens: Range<usize>) -> Option<OtherRows> {
+        let mut at = self.find(tokens.clone(), "FROM")?;
+        if let Some(mut into) = self.find(tokens.start..at, "INTO") {
+            self.eat(&mut into, "INTO");
+            let is_local = |v: &Range<usize>| {
+                v.len() == 1 && self.name(v.start).is_some_and(|n| self.locals.contains(&n))
+            };
+            self.list(into..at).iter().all(is_local).then_some(())?;
+        }
+        if let Some(mut before) = tokens.start.checked_sub(2) {
+            self.eat(&mut before, "EXISTS");
+        }
+        self.eat(&mut at, "FROM");
+        let rows = self.table(&mut at, RowAccess::Reads)?;
+        self.condition(at..tokens.end, rows)
+    }
+
+    /// Behind its verb.
+    fn insert(&mut self, tokens: Range<usize>) -> Option<OtherRows> {
+        let mut at = tokens.start;
+        self.eat(&mut at, "IGNORE");
+        self.eat(&mut at, "INTO");
+        let mut rows = self.table(&mut at, RowAccess::Adds)?;
+        let end = self.find(at..tokens.end, "ON").unwrap_or(tokens.end);
+        let values = match self.eat(&mut at, "SET") {
+            true => self.assignments(at..end)?,
+            false => self.row(at..end)?,
+        };
+        for (n, (column, value)) in values.iter().enumerate() {
+            // Some modes let a column be given twice.
+            values[..n].iter().all(|(c, _)| c != column).then_some(())?;
+            rows.equal
+                .extend(self.of_own_row(value).map(|own| (column.clone(), own)));
+        }
+        at = end;
+        if at < tokens.end {
+            let words = ["ON", "DUPLICATE", "KEY", "UPDATE"];
+            words.iter().all(|w| self.eat(&mut at, w)).then_some(())?;
+            rows.assigns = self
+                .assignments(at..tokens.end)?
+                .into_iter()
+                .map(|a| a.0)
+                .collect();
+            for mut at in at..tokens.end {
+                let is_call = self.body.is_op(Some(at + 1), Op::LParen)
+                    && self.body.is_op(Some(at + 3), Op::RParen);
+                let _ = is_call && self.eat(&mut at, "VALUES");
+            }
+        }
+        Some(rows)
+    }
+
+    /// `(a, b) VALUES (1, 2)`: each column with its value.
+    fn row(&mut self, tokens: Range<usize>) -> Option<Vec<(String, Range<usize>)>> {
+        let columns = self.parentheses(tokens.start)?;
+        let mut at = columns.end + 1;
+        (self.eat(&mut at, "VALUES") || self.eat(&mut at, "VALUE")).then_some(())?;
+        let values = self.parentheses(at).filter(|v| v.end + 1 == tokens.end)?;
+        self.is_read[columns.clone()].fill(true);
+        let (columns, values) = (self.list(columns), self.list(values));
+        let name = |c: &Range<usize>| self.name(c.start).filter(|_| c.len() == 1);
+        let names: Vec<String> = columns.iter().map(name).collect::<Option<_>>()?;
+        (names.len() == values.len()).then(|| names.into_iter().zip(values).collect())
+    }
+
+    /// `a = 1, b = 2`: each column with its value.
+    fn assignments(&mut self, tokens: Range<usize>) -> Option<Vec<(String, Range<usize>)>> {
+        let each = self.list(tokens).into_iter().map(|one| {
+            let name = self
+                .name(one.start)
+                .filter(|_| self.body.is_op(Some(one.start + 1), Op::Eq))?;
+            self.is_read[one.start] = true;
+            Some((name, one.start + 2..one.end))
+        });
+        each.collect()
+    }
+
+    /// WHERE, or nothing: notes the columns that it makes equal to those of the trigger's row.
+    fn condition(&mut self, tokens: Range<usize>, mut rows: OtherRows) -> Option<OtherRows> {
+        let (mut start, body) = (tokens.start, self.body);
+        if tokens.is_empty() {
+            return Some(rows);
+        }
+        self.eat(&mut start, "WHERE").then_some(())?;
+        let outer = self.outer(start..tokens.end);
+        let is_looser = |at: &usize| {
+            let token = body.tokens[*at];
+            body.is_one_of(token, LOOSER)
+                || matches!(&body.text[token.range()], b"||" | b"|" | b":=")
+        };
+        if outer.iter().any(is_looser) {
+            return Some(rows);
+        }
+        let ands = outer.into_iter().filter(|at| body.is(Some(*at), "AND"));
+        for end in ands.chain([tokens.end]) {
+            rows.equal.extend(self.equality(start..end));
+            start = end + 1;
+        }
+        Some(rows)
+    }
+
+    /// `a = NEW.b`, or the other way round.
+    fn equality(&self, tokens: Range<usize>) -> Option<(String, String)> {
+        let (start, end) = (tokens.start, tokens.end);
+        let (column, own) = match tokens.len() {
+            5 if self.body.is_op(Some(start + 1), Op::Eq) => (start, start + 2..end),
+            5 if self.body.is_op(Some(start + 3), Op::Eq) => (start + 4, start..start + 3),
+            _ => return None,
+        };
+        // A variable hides a column of its name, and so does a word of the language.
+        let name = self.name(column).filter(|n| !self.locals.contains(n))?;
+        let is_word = self
+            .body
+            .is_one_of(self.body.tokens[column], super::words::VALUES);
+        (!is_word).then_some((name, self.of_own_row(&own)?))
+    }
+
+    /// The column of `NEW.a` or `OLD.a`.
+    fn of_own_row(&self, tokens: &Range<usize>) -> Option<String> {
+        let is_row = tokens.len() == 3
+            && self
+                .body
+                .is_one_of(self.body.tokens[tokens.start], "NEW OLD")
+            && self.body.is_op(Some(tokens.start + 1), Op::Dot);
+        self.name(tokens.start + 2).filter(|_| is_row)
+    }
+
+    fn table(&mut self, at: &mut usize, access: RowAccess) -> Option<OtherRows> {
+        let table = name_of(self.body.text, *self.body.tokens.get(*at)?)?;
+        self.is_read[*at] = true;
+        *at += 1;
+        Some(OtherRows {
+            table,
+            access,
+            ..OtherRows::default()
+        })
+    }
+
+    /// Names of columns are compared without their case, which is clear in ASCII.
+    fn name(&self, at: usize) -> Option<String> {
+        let name = name_of(self.body.text, *self.body.tokens.get(at)?)?;
+        name.is_ascii().then(|| name.to_ascii_lowercase())
+    }
+
+    fn eat(&mut self, at: &mut usize, word: &str) -> bool {
+        let is_it = self.body.is(Some(*at), word);
+        if is_it {
+            self.is_read[*at] = true;
+            *at += 1;
+        }
+        is_it
+    }
+
+    /// The first semicolon from here on, or the parenthesis that closes what stands here.
+    fn end_of(&self, start: usize) -> usize {
+        let (mut depth, tokens) = (0usize, self.body.tokens);
+        let end = (start..tokens.len()).find(|at| match tokens[*at].kind {
+            TokenKind::Op(Op::LParen) => {
+                depth += 1;
+                false
+            }
+            TokenKind::Op(Op::RParen) if depth > 0 => {
+                depth -= 1;
+                false
+            }
+            kind => matches!(kind, TokenKind::Op(Op::RParen | Op::Semicolon)),
+        });
+        end.unwrap_or(tokens.len())
+    }
+
+    /// What stands inside of those that open here.
+    fn parentheses(&self, at: usize) -> Option<Range<usize>> {
+        let opens = self.body.is_op(Some(at), Op::LParen);
+        opens.then(|| at + 1..self.end_of(at + 1))
+    }
+
+    /// The tokens that are in no parentheses, and no names behind a dot.
+    fn outer(&self, tokens: Range<usize>) -> Vec<usize> {
+        let (mut out, mut at) = (Vec::new(), tokens.start);
+        while at < tokens.end {
+            if !self.body.is_op(at.checked_sub(1), Op::Dot) {
+                out.push(at);
+            }
+            at = self.parentheses(at).map_or(at, |inside| inside.end) + 1;
+        }
+        out
+    }
+
+    fn find(&self, tokens: Range<usize>, word: &str) -> Option<usize> {
+        let mut outer = self.outer(tokens).into_iter();
+        outer.find(|at| self.body.is(Some(*at), word))
+    }
+
+    /// What commas separate.
+    fn list(&self, tokens: Range<usize>) -> Vec<Range<usize>> {
+        let outer = self.outer(tokens.clone()).into_iter();
+        let commas = outer.filter(|at| self.body.is_op(Some(*at), Op::Comma));
+        let mut start = tokens.start;
+        let part = |end: usize| std::mem::replace(&mut start, end + 1)..end;
+        commas.chain([tokens.end]).map(part).collect()
+    }
+}
