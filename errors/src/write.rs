@@ -48,6 +48,11 @@ area! {
          proxies give them; delete the row and insert it again, without the column or through a proxy with \
          explicit_ids = true in [proxy]";
 
+    /// Such rows travel as times in the session's zone, and that hour is there twice.
+    RepeatedHour { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "a TIMESTAMP for {table} is in the hour that is repeated when clocks are put back, and would be \
+         stored an hour off; run the statement with SET time_zone = '+00:00'";
+
     /// Servers know an integer primary key by a second name.
     RowIdAssigned { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "_rowid is not supported in what is written to {table}, whose rows are on several shards; write \

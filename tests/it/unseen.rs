@@ -82,6 +82,28 @@ async fn what_is_explained_leaves_its_variables_to_its_own_session() {
 }
 
 #[tokio::test]
+async fn a_time_of_the_repeated_hour_is_stored_as_it_is_or_refused() {
+    let (mut c, _) = database().await;
+    let before = "CREATE TABLE o (id INT PRIMARY KEY, ts TIMESTAMP NULL); \
+                  CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, n INT) SHARD BY HASH (id); \
+                  SET time_zone = '+00:00'; \
+                  INSERT INTO o VALUES (1, '2020-10-25 00:30:00'), (2, '2020-10-25 01:30:00'); \
+                  SET time_zone = 'Europe/Berlin'";
+    c.query_drop(before).await.unwrap();
+    let upsert = |id| {
+        format!("INSERT INTO t SELECT *, 0 FROM o WHERE id = {id} ON DUPLICATE KEY UPDATE n = 1")
+    };
+    c.query_drop(upsert(1)).await.unwrap();
+    assert_eq!(error_of(&mut c, &upsert(2)).await.0, 1235);
+    let plain = "INSERT INTO t SELECT *, 0 FROM o WHERE id = 2";
+    c.query_drop(plain).await.unwrap();
+    let stored = c
+        .query("SELECT UNIX_TIMESTAMP(ts) FROM t ORDER BY id")
+        .await;
+    assert_eq!(stored.ok(), Some(vec![1_603_585_800, 1_603_589_400]));
+}
+
+#[tokio::test]
 async fn what_was_prepared_without_a_database_runs_in_any() {
     let (mut c, db) = tables().await;
     c.query_drop("CREATE PROCEDURE p() DO 1").await.unwrap();

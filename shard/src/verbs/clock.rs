@@ -2,8 +2,31 @@
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
+use catalog::TableName;
+use sql::ident::{quote_name, quote_qualified};
 
 impl ServerConn {
+    /// True if a TIMESTAMP in one of the columns is not what its text means in the connection's time zone, in
+    /// a row whose column `number` is above `above`.
+    pub async fn has_repeated_time(
+        &mut self,
+        table: &TableName,
+        columns: &[&str],
+        (number, above): (&str, u64),
+    ) -> Result<bool, ShardError> {
+        if columns.is_empty() {
+            return Ok(false);
+        }
+        let differs = |c: String| format!("UNIX_TIMESTAMP({c}) <> UNIX_TIMESTAMP(CONCAT({c}))");
+        let any = Vec::from_iter(columns.iter().map(|c| differs(quote_name(c)))).join(" OR ");
+        let (table, number) = (
+            quote_qualified(&table.database, &table.table),
+            quote_name(number),
+        );
+        let sql = format!("SELECT 1 FROM {table} WHERE {number} > {above} AND ({any}) LIMIT 1");
+        Ok(!self.rows_of(&sql).await?.is_empty())
+    }
+
     /// What `timestamp` was set to; `DEFAULT` where it goes on, so that two looks differ.
     pub async fn clock(&mut self) -> Result<String, ShardError> {
         let first = self.rows_of("SELECT @@timestamp").await?;

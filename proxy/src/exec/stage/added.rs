@@ -59,6 +59,7 @@ pub(super) async fn write(
         // What it says of the rows must mean the same there, and so must the time zone to triggers.
         sources = sources.with_client_settings();
         scratch.conn()?.plan_session(&settings, None);
+        check_moments(scratch, one).await?;
     }
     let counted = counted(run.catalog, &one.table);
     let options = Options {
@@ -102,6 +103,25 @@ pub(super) async fn write(
         returned::put_ids(scratch, one, drawn, s.client.settings.zero_is_value).await?;
     }
     Ok(())
+}
+
+/// Refuses rows that would not arrive as they are, written as times in the session's zone.
+async fn check_moments(scratch: &mut Scratch, one: &Changing) -> Result<(), Stop> {
+    let columns = one.table.definition.columns.iter();
+    let moments = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
+    let moments = Vec::from_iter(moments.map(|c| &*c.name));
+    let new = (ROW, one.copied);
+    match scratch
+        .conn()?
+        .has_repeated_time(&one.table.name, &moments, new)
+        .await?
+    {
+        false => Ok(()),
+        true => {
+            let table = one.table.name.to_string();
+            Err(errors::WriteError::RepeatedHour { table }.into())
+        }
+    }
 }
 
 /// Sends each new row to its shards.
