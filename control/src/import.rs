@@ -35,7 +35,6 @@ pub(crate) struct Imported {
 pub(crate) struct Wanted {
     /// The table.
     pub name: TableName,
-    /// Its rule.
     pub rule: Rule,
     /// The rule as it was written.
     pub clause: String,

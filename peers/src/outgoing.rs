@@ -41,7 +41,6 @@ pub(crate) struct Errand<'a> {
     pub(crate) to: u64,
     /// Where it is.
     pub(crate) port: &'a PeerPort,
-    /// The request.
     pub(crate) request: &'a [u8],
     /// It may be sent twice.
     pub(crate) repeatable: bool,

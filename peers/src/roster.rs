@@ -17,7 +17,6 @@ const UNKNOWN_PAUSE: Duration = Duration::from_millis(100);
 /// The registered proxies.
 #[derive(Debug, Clone)]
 pub(crate) struct Listed {
-    /// The proxies.
     pub(crate) proxies: Arc<Vec<ProxyView>>,
     /// Why the list may be old; `None` if it is as asked for.
     pub(crate) stale: Option<String>,

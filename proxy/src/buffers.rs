@@ -59,7 +59,6 @@ impl BufferShare {
         Self { budget, held: 0 }
     }
 
-    /// The budget.
     pub(crate) fn budget(&self) -> &BufferBudget {
         &self.budget
     }

@@ -66,7 +66,6 @@ use wire::resultset::RowFormat;
 /// One run of a statement. It keeps the catalog that it was planned against until it ends.
 #[derive(Clone, Copy)]
 pub(crate) struct Run<'a> {
-    /// Its text.
     pub text: &'a [u8],
     /// Its tokens.
     pub lexed: &'a Lexed,
@@ -74,7 +73,6 @@ pub(crate) struct Run<'a> {
     pub bound: Option<&'a Bound<'a>>,
     /// SERVER_MORE_RESULTS_EXISTS, if another statement follows, or 0.
     pub more: u16,
-    /// Its plan.
     pub plan: &'a CachedPlan,
     /// The catalog that it was planned against.
     pub catalog: &'a Arc<Catalog>,

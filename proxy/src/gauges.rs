@@ -1,6 +1,6 @@
 //! What /metrics shows of the proxy at the moment of the request.
 
-use crate::shared::Shared;
+use crate::process_state::Shared;
 use crate::statistics::durations::Durations;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;

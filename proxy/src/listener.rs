@@ -3,10 +3,10 @@
 use crate::auth::handshake;
 use crate::buffers::BufferShare;
 use crate::deadlocks;
+use crate::process_state::Shared;
 use crate::questions::Question;
 use crate::session::client_io::ClientIo;
 use crate::session::{Session, err_packet};
-use crate::shared::Shared;
 use crate::worker::Worker;
 use errors::{ClientError, LoginError};
 use shard::NetStream;

@@ -21,7 +21,6 @@ pub(crate) struct MovingTable {
 /// What a statement must know of tables whose rows move or have moved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Moving {
-    /// The tables.
     pub tables: Vec<MovingTable>,
     /// The epoch at which the last rows arrived: older transactions would see the half-made copy of then.
     pub arrived: u64,

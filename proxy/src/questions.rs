@@ -26,7 +26,6 @@ pub(crate) enum Question {
 
 /// An epoch, and who is asked about.
 pub(crate) struct Epoch {
-    /// The epoch.
     pub epoch: u64,
     /// Tables that statements are asked about.
     pub tables: Arc<[TableName]>,
@@ -39,7 +38,6 @@ pub(crate) struct Epoch {
 pub(crate) struct Behind {
     /// The worker itself.
     pub worker: Option<WorkerBehind>,
-    /// Its statements.
     pub statements: Vec<StatementBehind>,
 }
 

@@ -53,7 +53,6 @@ pub(crate) use stop::{Done, Stop, err_packet};
 /// Who logged in, and with what.
 #[derive(Debug)]
 pub(crate) struct LoggedIn {
-    /// The user.
     pub user: Arc<LoginUser>,
     /// Database asked for.
     pub database: Option<String>,
@@ -65,7 +64,6 @@ pub(crate) struct LoggedIn {
 
 /// A client's session.
 pub(crate) struct Session {
-    /// Its worker.
     pub worker: Rc<Worker>,
     /// The client's stream.
     pub io: ClientIo,

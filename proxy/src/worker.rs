@@ -20,8 +20,8 @@ use self::texts::{Assigned, Texts};
 use crate::ids::IdBlocks;
 use crate::moving::MovingTables;
 use crate::plans::CachedPlan;
+use crate::process_state::Shared;
 use crate::readers::ReadersByDatabase;
-use crate::shared::Shared;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId};
@@ -182,7 +182,6 @@ impl Worker {
         self.moving.borrow().clone()
     }
 
-    /// Its epoch.
     pub(crate) fn epoch(&self) -> u64 {
         self.catalog.borrow().epoch
     }

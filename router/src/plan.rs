@@ -4,13 +4,13 @@
 //! depend on the values of one execution, [`Forward::route`] and [`InsertPlan::route`] turn the plan into
 //! an [`Operator`] with the values put in.
 
+mod by_proxy;
 pub mod ddl;
 pub mod explain;
 pub mod filter;
 mod forward;
 pub mod gather;
 pub mod insert;
-mod local;
 pub mod merge;
 mod never;
 pub mod partitions;
@@ -38,11 +38,11 @@ use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
 use std::sync::Arc;
 
+pub use by_proxy::Local;
 pub use forward::{
     Access, Forward, Keyed, Operator, Pin, RouteContext, SessionFacts, Shards, Target,
 };
 pub use insert::{InsertPlan, InsertRoute, RowIds};
-pub use local::Local;
 pub use show::shard_of_table;
 pub use temporary::TemporaryPlan;
 
@@ -307,12 +307,12 @@ impl Read<'_> {
         if *statement == Statement::Query {
             let accounts = account_tables::find(self.ctx.database, self.text, self.tokens);
             if !accounts.is_empty() {
-                return Ok(local::account_tables(accounts));
+                return Ok(by_proxy::account_tables(accounts));
             }
             let home = (self.ctx.catalog, self.ctx.in_own);
             let known = virtual_tables::find(home, self.text, self.tokens);
             if !known.is_empty() {
-                return Ok(local::virtual_tables(known));
+                return Ok(by_proxy::virtual_tables(known));
             }
         }
         self.check_variables()?;
@@ -348,7 +348,7 @@ impl Read<'_> {
             Statement::Set(set) => self.set(set),
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
             Statement::BadClause(e) => Err(Refusal::syntax(e)),
-            _ => Ok(local::of(statement)),
+            _ => Ok(by_proxy::of(statement)),
         }
     }
 
@@ -402,7 +402,7 @@ impl Read<'_> {
             self.tokens,
             self.ctx.mode,
         )) {
-            Some(lock) => Ok(local::lock_tables(lock)),
+            Some(lock) => Ok(by_proxy::lock_tables(lock)),
             // A server says what is wrong with it.
             None => self.rows(statement).map(|p| pinned(p, Pin::LockedTables)),
         }

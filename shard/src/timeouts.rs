@@ -50,7 +50,6 @@ impl Timeouts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Limit {
     pub time: Duration,
-    /// The setting.
     pub setting: &'static str,
 }
 

@@ -39,7 +39,6 @@ pub(super) fn span(seconds: u64) -> String {
     }
 }
 
-/// A count.
 pub(super) fn count(n: u64) -> String {
     match n {
         0..100_000 => grouped(n),
@@ -73,7 +72,6 @@ pub(super) fn rate(n: u64, seconds: u64) -> String {
     }
 }
 
-/// Bytes.
 pub(super) fn bytes(n: u64) -> String {
     match n {
         0..1_024 => format!("{n} B"),

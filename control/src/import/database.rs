@@ -11,7 +11,6 @@ use sql::shard_by::{Rule, ShardBy};
 
 /// What is to be imported, by whom.
 pub(crate) struct WholeDatabase {
-    /// Its name.
     pub name: String,
     /// The shard that has its tables.
     pub shard: String,

@@ -2,11 +2,11 @@
 
 use super::rights::{may_use, no_entry};
 use crate::metrics::count;
+use crate::process_state::Shared;
 use crate::registry::Entered;
 use crate::session::LoggedIn;
 use crate::session::client_io::{ClientIo, ReadEnd};
 use crate::session::settings::check_collation;
-use crate::shared::Shared;
 use crate::users::{LoginUser, Verdict};
 use errors::{ClientError, LoginError};
 use shard::NetStream;

@@ -2,11 +2,11 @@
 
 use super::malformed::malformed;
 use crate::auth::handshake::{authenticate, nonce};
+use crate::process_state::Shared;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
 use crate::session::{Done, Outcome, Session, Stop, err_packet};
-use crate::shared::Shared;
 use crate::users::LoginUser;
 use errors::{ClientError, LoginError};
 use shard::NetStream;

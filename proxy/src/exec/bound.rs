@@ -13,7 +13,6 @@ use wire::command::execute::{BoundParam, ParamList};
 
 /// One execution: a statement and its parameters.
 pub(crate) struct Bound<'a> {
-    /// The statement.
     pub statement: &'a ClientStatement,
     /// Where each parameter is.
     pub params: SmallVec<[BoundParam; 8]>,
@@ -21,7 +20,6 @@ pub(crate) struct Bound<'a> {
     pub refs: Vec<ParamRef<'a>>,
     /// Null bitmap.
     pub nulls: &'a [u8],
-    /// The values.
     pub values: &'a [u8],
     /// Two bytes a parameter.
     pub types: Vec<u8>,

@@ -344,7 +344,6 @@ pub(crate) struct Answered {
     pub micros: u64,
     /// Bytes in all.
     pub bytes: usize,
-    /// Warnings.
     pub warnings: u16,
     /// Status flags at the end.
     pub status: u16,

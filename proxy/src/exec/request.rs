@@ -43,7 +43,6 @@ pub(crate) struct Execute {
     pub nulls: Vec<u8>,
     /// Two bytes a parameter.
     pub types: Vec<u8>,
-    /// The values.
     pub values: Vec<u8>,
     /// Parameters that came as long data.
     pub long: LongData,

@@ -13,7 +13,7 @@ mod place;
 mod returned;
 mod writer;
 
-use self::changing::{Changing, Told};
+use self::changing::{Changing, Reported};
 use super::all_or_nothing::all_or_nothing;
 use super::gather::answer::answer_by;
 use super::gather::fill::{self, create_of, target_of};
@@ -41,39 +41,39 @@ const SAVEPOINT: &str = "__shardwright_stage";
 /// Runs the statement.
 pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
     leased::check_local_file(s, run)?;
-    let mut told = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await;
-    if route.staged.ignores && told.as_ref().is_err_and(differing::is_duplicate) {
+    let mut reported = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await;
+    if route.staged.ignores && reported.as_ref().is_err_and(differing::is_duplicate) {
         // A row that was not copied is in the way of one that IGNORE would leave as it is.
         let whole = route.with_whole_targets();
         let again = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, &whole, run).await);
-        told = Box::pin(again).await;
+        reported = Box::pin(again).await;
     }
-    let told = told.map_err(|stop| differing::unless_ignored(&route.staged, stop))?;
-    if let Some((mut scratch, request)) = told.scratch {
-        let mut outcome = answer_by(s, &mut scratch, (&request, told.ok.warnings), run).await?;
-        if told.ok.warnings > 0 {
-            outcome.conditions = told.diagnostics.into();
+    let reported = reported.map_err(|stop| differing::unless_ignored(&route.staged, stop))?;
+    if let Some((mut scratch, request)) = reported.scratch {
+        let mut outcome = answer_by(s, &mut scratch, (&request, reported.ok.warnings), run).await?;
+        if reported.ok.warnings > 0 {
+            outcome.conditions = reported.diagnostics.into();
         }
-        outcome.insert_id = told.insert_id.or(outcome.insert_id);
-        outcome.bytes += told.bytes;
+        outcome.insert_id = reported.insert_id.or(outcome.insert_id);
+        outcome.bytes += reported.bytes;
         outcome.shards = route.copies.shards();
         scratch.close(&s.worker).await;
         return Ok(outcome);
     }
     let outcome = Outcome {
         path: Path::Several,
-        row_count: Some(told.ok.affected_rows as i64),
-        insert_id: told.insert_id,
-        conditions: told.diagnostics.into(),
-        bytes: told.bytes,
+        row_count: Some(reported.ok.affected_rows as i64),
+        insert_id: reported.insert_id,
+        conditions: reported.diagnostics.into(),
+        bytes: reported.bytes,
         shards: route.copies.shards(),
         ..Default::default()
     };
-    s.put_ok(told.ok, run.more);
+    s.put_ok(reported.ok, run.more);
     Ok(outcome)
 }
 
-async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<Told, Stop> {
+async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<Reported, Stop> {
     check_read_only(s, route).await?;
     let mut scratch = Scratch::open(s, route.copies.scratch, run.plan.traits).await?;
     let (bytes, changing) = stand_ins(s, &mut scratch, route, run).await?;
@@ -83,7 +83,7 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
     };
     let (ok, diagnostics) = differing::unless_for_trigger(&route.staged, answered)?;
     let set_by_expression = run.plan.traits.sets_last_insert_id && ok.last_insert_id != 0;
-    let mut told = Told {
+    let mut reported = Reported {
         insert_id: set_by_expression.then_some(ok.last_insert_id),
         ok,
         diagnostics,
@@ -105,7 +105,7 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
                 })?;
             }
             StagedEffect::Added(added) => {
-                added::write(s, &mut scratch, one, (added, run), &mut told).await?;
+                added::write(s, &mut scratch, one, (added, run), &mut reported).await?;
             }
         }
     }
@@ -116,16 +116,16 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
                 changed::keep_what_went(&mut scratch, one).await?;
             }
             // What went stands in the table alone: the same statement finds it again, and warns again.
-            told.ok.warnings = 0;
+            reported.ok.warnings = 0;
             Some(request::on_copies(s, &mut scratch, run).await?)
         }
         _ => None,
     };
     match returned {
-        Some(request) => told.scratch = Some((scratch, request)),
+        Some(request) => reported.scratch = Some((scratch, request)),
         None => scratch.close(&s.worker).await,
     }
-    Ok(told)
+    Ok(reported)
 }
 
 /// In a READ ONLY transaction a server refuses a change even if no row would change, which the copies do not.

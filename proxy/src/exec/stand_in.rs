@@ -8,7 +8,6 @@ use std::ops::Range;
 
 /// The name of a table in a query, and the query that takes its place.
 pub(super) struct Place {
-    /// Its tokens.
     pub(super) tokens: Range<usize>,
     /// Its name without the database.
     pub(super) name: &'static str,

@@ -4,8 +4,8 @@ mod contenders;
 mod epochs;
 mod statistics;
 
+use crate::process_state::Shared;
 use crate::registry::Kill as Ending;
-use crate::shared::Shared;
 use meta_client::BoxFuture;
 use peers::call::epochs::Behind;
 use peers::call::{Counters, KillAsked, Killed, POOL_STATES, SessionView, SessionsAsked};

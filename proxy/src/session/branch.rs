@@ -16,7 +16,6 @@ fn is_autocommit(settings: &Settings) -> bool {
 /// Why a connection stays with its session outside of transactions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Pins {
-    /// Temporary tables.
     pub temporary_tables: bool,
     /// GET_LOCK.
     pub named_locks: bool,
@@ -29,7 +28,6 @@ pub(crate) struct Pins {
     pub variables_apart: bool,
     /// PREPARE as an SQL statement.
     pub sql_prepare: bool,
-    /// HANDLER.
     pub handler: bool,
     /// An open cursor.
     pub cursor: bool,
@@ -80,7 +78,6 @@ impl Pins {
 
 /// A server connection that stays with the session: the part of its transaction on one shard, or pinned.
 pub(crate) struct Branch {
-    /// Its shard.
     pub shard: ShardId,
     /// The connection.
     pub lease: Lease,

@@ -25,7 +25,6 @@ const DEADLOCK: u16 = 1213;
 #[derive(Default)]
 pub(crate) struct Branches {
     list: SmallVec<[Branch; 2]>,
-    /// The transaction.
     pub transaction: Transaction,
     /// SET TRANSACTION of the next transaction.
     pub next: Option<NextTransaction>,

@@ -54,7 +54,6 @@ fn bad_frame(e: FrameError) -> ReadEnd {
 /// The client's stream and buffers.
 #[derive(Debug)]
 pub(crate) struct ClientIo {
-    /// The stream.
     pub stream: NetStream,
     inbuf: Vec<u8>,
     out: Vec<u8>,

@@ -44,7 +44,6 @@ pub(crate) struct ClientState {
     pub class: ConnClass,
     /// The epoch by which the account in it was chosen.
     pub rights_of: Option<u64>,
-    /// Its settings.
     pub settings: SessionSettings,
     /// What its statements are a part of, unless they say it themselves.
     pub trace: Option<TraceContext>,

@@ -7,7 +7,6 @@ use std::rc::Rc;
 /// Who counts something of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CountedBy {
-    /// The proxy.
     Proxy,
     /// The servers, for each connection.
     Connections,

@@ -20,7 +20,6 @@ use std::rc::Rc;
 pub(crate) struct ClientStatement {
     /// Its number.
     pub id: u32,
-    /// Its text.
     pub text: Rc<[u8]>,
     /// Its tokens.
     pub lexed: Lexed,
@@ -75,7 +74,6 @@ const LAST_PREPARED: u32 = u32::MAX;
 /// names mean.
 #[derive(Clone)]
 pub(crate) struct PreparedText {
-    /// The text.
     pub text: Rc<str>,
     /// How it is read.
     pub mode: LexMode,

@@ -3,7 +3,7 @@
 use crate::Refusal;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::unknown_call;
-use crate::plan::{Access, Forward, List, Plan, Read, Target, local, no_shards, server};
+use crate::plan::{Access, Forward, List, Plan, Read, Target, by_proxy, no_shards, server};
 use crate::traits::is_word;
 use crate::virtual_tables::{self, VirtualListing};
 use catalog::user::VIRTUAL_DATABASE;
@@ -20,7 +20,7 @@ impl Read<'_> {
         if self.traits.writes_user_variables {
             return Err(SettingError::AssignsInValue.into());
         }
-        if let Some(plan) = local::show(show) {
+        if let Some(plan) = by_proxy::show(show) {
             return Ok(plan);
         }
         if let Some(plan) = self.own_database(show) {
@@ -118,7 +118,7 @@ impl Read<'_> {
             true => Some(if has_database { 4 } else { 2 }),
             false => self.tokens.iter().position(starts),
         };
-        Some(Ok(local::virtual_listing(VirtualListing {
+        Some(Ok(by_proxy::virtual_listing(VirtualListing {
             columns_of,
             full: says(&[b"FULL"]),
             condition: condition.unwrap_or(self.tokens.len()),

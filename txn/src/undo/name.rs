@@ -45,7 +45,6 @@ pub(super) fn undo_table(table: &TableName) -> String {
     format!("{SCHEMA}.undo_{:016x}", of_table(table))
 }
 
-/// A trigger of it.
 pub(super) fn trigger(table: &TableName, event: &str) -> String {
     format!("{PREFIX}{event}_{:016x}", of_table(table))
 }

@@ -85,7 +85,6 @@ impl RelayOptions {
 pub(crate) struct RelayEnd {
     /// Status flags at the end (not meaningful after an error).
     pub status: u16,
-    /// Warnings.
     pub warnings: u16,
     /// Rows of the last result set.
     pub rows: u64,

@@ -21,7 +21,6 @@ pub(super) struct Done {
     pub system: Vec<VariableValue>,
     /// User variables as they are now.
     pub user: Vec<VariableValue>,
-    /// Its warnings.
     pub warnings: Diagnostics,
     /// What the server says of changes of the session.
     state: Vec<u8>,

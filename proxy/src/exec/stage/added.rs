@@ -1,6 +1,6 @@
 //! Rows that an INSERT or REPLACE added to the stand-in are inserted on their shards.
 
-use super::changing::{Changing, Told, counted};
+use super::changing::{Changing, Reported, counted};
 use super::place::{Cell, cells, put_row, shards_of};
 use super::returned;
 use super::writer::{Options, Statement, Sum, Writer};
@@ -43,7 +43,7 @@ pub(super) async fn write(
     scratch: &mut Scratch,
     one: &Changing,
     (added, run): (&Added, Run<'_>),
-    told: &mut Told,
+    reported: &mut Reported,
 ) -> Result<(), Stop> {
     let mut ids = ids(s, scratch, one).await?;
     let given = ids.as_ref().and_then(|ids| ids.given.clone());
@@ -87,17 +87,18 @@ pub(super) async fn write(
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
     let is_load = run.plan.traits.loads;
     for sum in sums {
-        tell(told, sum, ids.as_ref(), (counts_itself, is_load));
+        report(reported, sum, ids.as_ref(), (counts_itself, is_load));
     }
-    let is_whole = is_load && told.ok.affected_rows == drawn.len() as u64 && told.ok.warnings == 0;
+    let is_whole =
+        is_load && reported.ok.affected_rows == drawn.len() as u64 && reported.ok.warnings == 0;
     if (added.ignore || added.on_duplicate.is_some()) && !drawn.is_empty() && !is_whole {
         let shards = one
             .table
             .sharding()
             .map_or(counted.as_slice(), |s| s.shards());
-        let said = (&mut told.ok, &mut told.diagnostics);
-        told.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
-        told.ok.last_insert_id = told.insert_id.filter(|_| !is_load).unwrap_or(0);
+        let said = (&mut reported.ok, &mut reported.diagnostics);
+        reported.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
+        reported.ok.last_insert_id = reported.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
     if added.returning.is_some() {
         returned::put_ids(scratch, one, drawn, s.client.settings.zero_is_value).await?;
@@ -321,30 +322,35 @@ fn loaded(info: &[u8], affected: u64) -> Vec<u8> {
         .into_bytes()
 }
 
-/// What the client is told of the rows: by the statement on the copies, unless their own shards decide what
+/// What is reported of the rows: by the statement on the copies, unless their own shards decide what
 /// becomes of them.
-fn tell(told: &mut Told, sum: Sum, ids: Option<&Ids>, (counts_itself, is_load): (bool, bool)) {
-    told.ok.last_insert_id = 0;
+fn report(
+    reported: &mut Reported,
+    sum: Sum,
+    ids: Option<&Ids>,
+    (counts_itself, is_load): (bool, bool),
+) {
+    reported.ok.last_insert_id = 0;
     if counts_itself {
-        told.ok.affected_rows = sum.affected;
+        reported.ok.affected_rows = sum.affected;
         if is_load {
-            told.ok.info = loaded(&told.ok.info, sum.affected);
-        } else if !told.ok.info.is_empty() && !sum.info.is_empty() {
-            told.ok.info = sum.info;
+            reported.ok.info = loaded(&reported.ok.info, sum.affected);
+        } else if !reported.ok.info.is_empty() && !sum.info.is_empty() {
+            reported.ok.info = sum.info;
         }
         let warnings = sum.diagnostics.count() as u16;
-        told.ok.warnings = told.ok.warnings.saturating_add(warnings);
-        told.diagnostics.add(sum.diagnostics);
+        reported.ok.warnings = reported.ok.warnings.saturating_add(warnings);
+        reported.diagnostics.add(sum.diagnostics);
     }
     if counts_itself {
-        told.ok.info = with_warnings(&told.ok.info, told.ok.warnings);
+        reported.ok.info = with_warnings(&reported.ok.info, reported.ok.warnings);
     }
-    let Some(ids) = ids.filter(|_| told.ok.affected_rows > 0) else {
+    let Some(ids) = ids.filter(|_| reported.ok.affected_rows > 0) else {
         return;
     };
     let by_server = Some(sum.insert_id).filter(|id| *id != 0 && ids.given.is_none());
-    told.insert_id = ids.first.or(by_server);
+    reported.insert_id = ids.first.or(by_server);
     // LOAD DATA says no id.
-    let said = told.insert_id.or(ids.last_own).filter(|_| !is_load);
-    told.ok.last_insert_id = said.unwrap_or(0);
+    let said = reported.insert_id.or(ids.last_own).filter(|_| !is_load);
+    reported.ok.last_insert_id = said.unwrap_or(0);
 }

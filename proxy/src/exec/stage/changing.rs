@@ -16,8 +16,8 @@ pub(super) struct Changing {
     pub copied: u64,
 }
 
-/// What the client is told.
-pub(super) struct Told {
+/// What the client gets to know.
+pub(super) struct Reported {
     pub ok: OkPacket,
     pub diagnostics: Diagnostics,
     /// LAST_INSERT_ID(), if the statement changes it.

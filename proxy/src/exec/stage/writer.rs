@@ -163,8 +163,8 @@ impl<'s> Writer<'s> {
                 continue;
             }
             let conn = self.sources.server_conn(shard)?;
-            let told = batch.finish(conn).await?;
-            let Some(ok) = told.filter(|_| counts) else {
+            let reported = batch.finish(conn).await?;
+            let Some(ok) = reported.filter(|_| counts) else {
                 continue;
             };
             sum.add(&ok, self.options.duplicates);

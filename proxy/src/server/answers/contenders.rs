@@ -1,8 +1,8 @@
 //! Statements here that may be part of a deadlock over several shards: every worker is asked for its own.
 
 use super::epochs::WORKER_TIME;
+use crate::process_state::Shared;
 use crate::questions::Question;
-use crate::shared::Shared;
 use peers::call::{Contender, GiveWay};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::oneshot;

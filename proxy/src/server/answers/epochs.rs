@@ -1,7 +1,7 @@
 //! Who is behind an epoch here: every worker is asked, again and again until nobody is or the time is over.
 
+use crate::process_state::Shared;
 use crate::questions::{Epoch, Question};
-use crate::shared::Shared;
 use catalog::TableName;
 use peers::call::epochs::{Behind, EpochAsked, WorkerBehind};
 use std::sync::Arc;

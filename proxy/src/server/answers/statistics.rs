@@ -1,7 +1,7 @@
 //! What the workers have counted by digest.
 
+use crate::process_state::Shared;
 use crate::questions::Question;
-use crate::shared::Shared;
 use peers::call::{DigestsAsked, SlowAsked};
 use stats::{DigestSums, PartitionKey, PartitionLoad, SlowStatement, merge_partitions};
 
