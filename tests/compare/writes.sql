@@ -321,3 +321,10 @@ CREATE TABLE fromq (id INT PRIMARY KEY) SELECT a AS id FROM aq
 ROLLBACK
 SELECT * FROM fromq ORDER BY id
 SET autocommit = 1
+-- MOD as an operator: each shard changes its own rows, which needs no primary key
+CREATE TABLE remainders (k INT, v INT) COMMENT 'shard by hash(k)'
+INSERT INTO remainders VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6), (7, 7), (8, 8)
+UPDATE remainders SET v = v MOD 3 + MOD(k, 2) WHERE k MOD (1 + 1) = 0
+DELETE FROM remainders WHERE k MOD 4 = 3
+SELECT k MOD 3 AS m, SUM(v) FROM remainders GROUP BY m ORDER BY m
+SELECT k, v FROM remainders WHERE k = 5 MOD 3 OR 12 MOD k = 2 ORDER BY v MOD 2, k

@@ -78,7 +78,11 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
             }
             continue;
         }
-        if let Some(token) = convert(text, *t, mode) {
+        let token = match is_remainder(text, tokens, i) {
+            true => Some(Pt::Mod),
+            false => convert(text, *t, mode),
+        };
+        if let Some(token) = token {
             out.push(TokenWithSpan {
                 token,
                 span: span(*t),
@@ -132,6 +136,28 @@ pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
         let qualified = i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
         word(i, &["SELECT"]) && !qualified
     })
+}
+
+/// True for the operator MOD, which the parser knows as `%` only. The function has two arguments.
+fn is_remainder(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    if !is_word(text, tokens, at, b"MOD") || at == 0 || op(at - 1, Op::Dot) || op(at + 1, Op::Dot) {
+        return false;
+    }
+    if !op(at + 1, Op::LParen) || is_word(text, tokens, at + 2, b"SELECT") {
+        return true;
+    }
+    let mut depth = 0usize;
+    for t in &tokens[at + 1..] {
+        match t.kind {
+            TokenKind::Op(Op::LParen) => depth += 1,
+            TokenKind::Op(Op::RParen) if depth == 1 => break,
+            TokenKind::Op(Op::RParen) => depth -= 1,
+            TokenKind::Op(Op::Comma) if depth == 1 => return false,
+            _ => {}
+        }
+    }
+    true
 }
 
 /// Commas between the tables of `UPDATE a, b SET`, which the parser knows as joins only; none beside a RIGHT
@@ -213,26 +239,53 @@ fn span(t: Token) -> Span {
     }
 }
 
+/// Words that the parser takes for an operator behind an operand, whether MySQL does or not.
+const OPERATOR_WORDS: [&str; 18] = [
+    "AT", "BETWEEN", "COLLATE", "DIV", "GLOB", "ILIKE", "IN", "IS", "LIKE", "MATCH", "MEMBER",
+    "MOD", "NOTNULL", "OVERLAPS", "REGEXP", "RLIKE", "SIMILAR", "XOR",
+];
+
+/// Each operator of a chain makes the tree one deeper, and whoever walks or drops it recurses as deep. The
+/// first comparison of each item in a list, or of each part of AND, OR and CASE, makes no chain longer.
 fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
-    let (mut operators, mut unions, mut depth, mut deepest) = (0, 0, 0usize, 0);
+    let (mut operators, mut unions, mut deepest) = (0, 0, 0);
+    // Whether this item has had its first, and the same of those around its parentheses.
+    let (mut is_chain, mut around) = (false, Vec::new());
+    let mut follows_value = false;
     for t in tokens {
+        let is = |list: &[&str]| {
+            let word = &text[t.range()];
+            list.iter().any(|w| word.eq_ignore_ascii_case(w.as_bytes()))
+        };
         match t.kind {
             TokenKind::Op(Op::LParen) => {
-                depth += 1;
-                deepest = deepest.max(depth);
+                around.push(std::mem::take(&mut is_chain));
+                deepest = deepest.max(around.len());
             }
-            TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
-            TokenKind::Op(Op::OrOr | Op::AndAnd | Op::Plus | Op::Minus | Op::Star | Op::Not) => {
-                operators += 1;
+            TokenKind::Op(Op::RParen) => is_chain = around.pop().unwrap_or(is_chain),
+            TokenKind::Op(Op::Comma) => is_chain = false,
+            TokenKind::Op(Op::Dot | Op::Semicolon) => {}
+            TokenKind::Op(Op::OrOr | Op::AndAnd) => (operators, is_chain) = (operators + 1, false),
+            TokenKind::Op(Op::Plus | Op::Minus | Op::Star | Op::Not) => operators += 1,
+            TokenKind::Op(_) => operators += usize::from(std::mem::replace(&mut is_chain, true)),
+            TokenKind::Word if is(&["OR", "AND"]) => (operators, is_chain) = (operators + 1, false),
+            TokenKind::Word if is(&["NOT", "CASE", "OPERATOR"]) => operators += 1,
+            // Elsewhere the parser may take them for names, in the middle of a chain.
+            TokenKind::Word if follows_value && is(&["WHEN", "THEN"]) => is_chain = false,
+            TokenKind::Word if is(&OPERATOR_WORDS) => {
+                operators += usize::from(std::mem::replace(&mut is_chain, true));
             }
-            TokenKind::Word => {
-                let w = &text[t.range()];
-                let is = |s: &[u8]| w.eq_ignore_ascii_case(s);
-                operators += usize::from(is(b"OR") || is(b"AND") || is(b"NOT") || is(b"CASE"));
-                unions += usize::from(is(b"UNION") || is(b"EXCEPT") || is(b"INTERSECT"));
-            }
+            TokenKind::Word if is(&["UNION", "EXCEPT", "INTERSECT", "MINUS"]) => unions += 1,
             _ => {}
         }
+        follows_value = matches!(
+            t.kind,
+            TokenKind::Int
+                | TokenKind::Decimal
+                | TokenKind::Str
+                | TokenKind::Param
+                | TokenKind::Op(Op::RParen)
+        );
     }
     for (n, max, what) in [
         (operators, OPERATORS_MAX, "operators"),
@@ -433,6 +486,43 @@ mod tests {
             vec!["1"; 100_000].join(",")
         );
         assert!(p(&big).is_ok());
+    }
+
+    #[test]
+    fn chains_of_any_operator_are_bounded() {
+        for link in [
+            "% 1",
+            "/ (1)",
+            "= 1",
+            "| f(1, 2)",
+            "div 1",
+            "mod 1",
+            "is null",
+            "in (1, 2)",
+            "xor a",
+            "% t.when",
+        ] {
+            let sql = format!(
+                "select 1 from t where a {}",
+                format!("{link} ").repeat(6_000)
+            );
+            assert!(
+                matches!(p(&sql), Err(ParseError::TooLarge { .. })),
+                "{link}"
+            );
+        }
+        let cases = "when id = 1 then 2 ".repeat(6_000);
+        assert!(p(&format!("update t set a = case {cases} end")).is_ok());
+        let pairs = vec!["a = 1"; 6_000].join(", ");
+        assert!(p(&format!("select {pairs}")).is_ok());
+    }
+
+    #[test]
+    fn mod_is_an_operator_or_a_function() {
+        let sql =
+            "select a mod 2, a mod (f(b, 1)), mod(a, 2), t.mod, a mod (select 1 from t, u) from t";
+        let read = "SELECT a % 2, a % (f(b, 1)), mod(a, 2), t.mod, a % (SELECT 1 FROM t, u) FROM t";
+        assert_eq!(p(sql).unwrap().ast.to_string(), read);
     }
 
     #[test]
