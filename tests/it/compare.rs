@@ -20,9 +20,10 @@ pub enum Seen {
 }
 
 /// NOT_NULL_FLAG, PART_KEY_FLAG, and what else says that a column is a key: on their way through a temporary
-/// table columns lose it.
-const PLAN_FLAGS: u16 = 1 | PART_KEY_FLAG | 1 << 15 | KEY_FLAGS;
+/// table columns lose it. There they also gain or lose that they have no default.
+const PLAN_FLAGS: u16 = 1 | NO_DEFAULT_FLAG | PART_KEY_FLAG | 1 << 15 | KEY_FLAGS;
 const PART_KEY_FLAG: u16 = 1 << 14;
+const NO_DEFAULT_FLAG: u16 = 1 << 12;
 /// The column numbers its rows.
 const AUTO_INCREMENT_FLAG: u16 = 1 << 9;
 

@@ -1,13 +1,18 @@
 //! Statements that nobody wrote: seeded random SQL over tables of every placement, on the proxy and on one
 //! plain server. What is not refused must agree in everything that a client sees, and the tables after it.
+//! A statement that differs is reported with the smallest part of it that still does.
 //!
 //! More of them: SHARDWRIGHT_RANDOM_SEEDS=100..200, each SHARDWRIGHT_RANDOM_STATEMENTS=1000 long.
 
+mod expressions;
 mod grammar;
 mod literals;
 mod rare;
+mod reads;
 mod schema;
 mod sessions;
+mod shrink;
+mod warnings;
 
 use crate::cluster::{connect, plain, shared};
 use crate::compare::{Seen, see};
@@ -83,10 +88,51 @@ struct Duel {
     told: Vec<String>,
     /// Writes since the last look at all rows.
     writes: Vec<String>,
+    database: String,
+    /// All but reads that both sides have run, and whether prepared: what leads to the present rows.
+    history: Vec<(Sql, bool)>,
+}
+
+/// What one side said to a statement.
+struct Said {
+    seen: Seen,
+    warnings: Vec<String>,
+}
+
+impl Said {
+    async fn by(conn: &mut Conn, sql: &Sql, prepared: bool) -> Said {
+        let (text, params) = match prepared {
+            true => sql.prepared(),
+            false => (sql.text(), Params::Empty),
+        };
+        let seen = see(conn, &text, prepared, params, !sql.is_ordered).await;
+        let warnings = warnings::of_change(conn, sql, &seen).await;
+        Said { seen, warnings }
+    }
+
+    /// 1526: there is no partition for a row, where the plain server has none at all.
+    fn is_refusal(&self) -> bool {
+        matches!(self.seen, Seen::Error(1235 | 1526, ..))
+    }
+
+    fn error(&self) -> Option<u16> {
+        match self.seen {
+            Seen::Error(code, ..) => Some(code),
+            Seen::Answer { .. } => None,
+        }
+    }
+
+    fn agrees_with(&self, theirs: &Said, sql: &Sql) -> bool {
+        agree(sql, &self.seen, &theirs.seen) && self.warnings == theirs.warnings
+    }
+
+    fn shown(&self) -> String {
+        format!("{} {:?}", self.seen.shown(), self.warnings)
+    }
 }
 
 impl Duel {
-    async fn start(seed: u64, ours: Conn, theirs: Conn) -> Duel {
+    async fn start(name: &str, seed: u64, ours: Conn, theirs: Conn) -> Duel {
         let mut duel = Duel {
             seed,
             ours,
@@ -95,16 +141,23 @@ impl Duel {
             refused: 0,
             told: Vec::new(),
             writes: Vec::new(),
+            database: format!("{name}{seed}"),
+            history: Vec::new(),
         };
-        let database = format!("random{seed}");
-        duel.both(&format!("CREATE DATABASE {database}")).await;
-        duel.both(&format!("USE {database}")).await;
-        for t in &TABLES {
-            duel.both(&t.create()).await;
-        }
-        duel.both("SET @v = 5").await;
-        duel.both(SETTINGS[seed as usize % SETTINGS.len()]).await;
+        duel.make_tables().await;
         duel
+    }
+
+    async fn make_tables(&mut self) {
+        for verb in ["CREATE DATABASE", "USE"] {
+            self.both(&format!("{verb} {}", self.database)).await;
+        }
+        for t in &TABLES {
+            self.both(&t.create()).await;
+        }
+        self.both("SET @v = 5").await;
+        self.both(SETTINGS[self.seed as usize % SETTINGS.len()])
+            .await;
     }
 
     async fn both(&mut self, sql: &str) {
@@ -118,39 +171,102 @@ impl Duel {
             .unwrap_or_else(|e| panic!("theirs: {sql}: {e}"));
     }
 
-    /// One statement on both, unless the proxy refuses it.
-    async fn run(&mut self, sql: &Sql, prepared: bool) {
-        let (text, params) = match prepared {
-            true => sql.prepared(),
-            false => (sql.text(), Params::Empty),
-        };
-        let sorted = !sql.is_ordered;
-        let ours = see(&mut self.ours, &text, prepared, params.clone(), sorted).await;
-        // 1526: there is no partition for a row, where the plain server has none at all.
-        if matches!(ours, Seen::Error(1235 | 1526, ..)) {
+    /// One statement on both, unless the proxy refuses it. Gives what the proxy said, or a report.
+    async fn try_run(&mut self, sql: &Sql, prepared: bool) -> Result<Said, String> {
+        let ours = Said::by(&mut self.ours, sql, prepared).await;
+        if ours.is_refusal() {
             self.refused += 1;
-            return;
+            return Ok(ours);
         }
-        if sql.kind == Kind::Session || matches!(ours, Seen::Error(..)) {
+        let text = shown(sql, prepared);
+        if sql.kind == Kind::Session || ours.error().is_some() {
             self.told.push(format!("{text}: {}", ours.shown()));
         }
-        let theirs = see(&mut self.theirs, &text, prepared, params.clone(), sorted).await;
+        let theirs = Said::by(&mut self.theirs, sql, prepared).await;
         self.compared += 1;
-        if sql.kind != Kind::Select {
-            self.writes.push(format!(
-                "{text} {params:?}: {} | {}",
+        if !ours.agrees_with(&theirs, sql) {
+            let smallest = self.smallest(sql, prepared, theirs.error()).await;
+            return Err(format!(
+                "seed {}, smallest: {smallest}\nfrom {text} after\n  {}\n  ours:   {}\n  theirs: {}",
+                self.seed,
+                self.told[self.told.len().saturating_sub(12)..].join("\n  "),
                 ours.shown(),
                 theirs.shown()
             ));
         }
-        assert!(
-            agree(sql, &ours, &theirs),
-            "seed {}, {text} with {params:?} after\n  {}\n  ours:   {}\n  theirs: {}",
-            self.seed,
-            self.told[self.told.len().saturating_sub(12)..].join("\n  "),
-            ours.shown(),
-            theirs.shown()
+        if sql.kind != Kind::Select {
+            self.history.push((sql.clone(), prepared));
+            self.writes
+                .push(format!("{text}: {} | {}", ours.shown(), theirs.shown()));
+        }
+        Ok(ours)
+    }
+
+    async fn run(&mut self, sql: &Sql, prepared: bool) -> Said {
+        let said = self.try_run(sql, prepared).await;
+        said.unwrap_or_else(|report| panic!("{report}"))
+    }
+
+    /// The rows as they were before a write that differed, in a new database.
+    async fn replay(&mut self) {
+        for sql in ["ROLLBACK", "SET autocommit = 1, sql_mode = DEFAULT"] {
+            self.both(sql).await;
+        }
+        self.database += "_again";
+        self.make_tables().await;
+        for (sql, prepared) in &self.history {
+            for conn in [&mut self.ours, &mut self.theirs] {
+                Said::by(conn, sql, *prepared).await;
+            }
+        }
+    }
+
+    /// Both answers if they differ and the plain server's ends as `error` says. Changes are taken back.
+    async fn difference(
+        &mut self,
+        sql: &Sql,
+        prepared: bool,
+        error: Option<u16>,
+    ) -> Option<String> {
+        let theirs = tried(&mut self.theirs, sql, prepared).await;
+        if theirs.error() != error {
+            return None;
+        }
+        let ours = tried(&mut self.ours, sql, prepared).await;
+        let (text, differs) = (
+            shown(sql, prepared),
+            !ours.is_refusal() && !ours.agrees_with(&theirs, sql),
         );
+        differs.then(|| {
+            format!(
+                "{text}\n  ours:   {}\n  theirs: {}",
+                ours.shown(),
+                theirs.shown()
+            )
+        })
+    }
+
+    /// The smallest statement that differs like this one, with both answers.
+    async fn smallest(&mut self, sql: &Sql, prepared: bool, error: Option<u16>) -> String {
+        match sql.kind {
+            Kind::Session => return sql.text(),
+            Kind::Write => {
+                self.replay().await;
+                self.both("SET autocommit = 0").await;
+            }
+            Kind::Select => {}
+        }
+        // Without it, a statement that loses its GROUP BY shows any row's values.
+        self.both("SET @mode = @@sql_mode, sql_mode = CONCAT(@@sql_mode, ',ONLY_FULL_GROUP_BY')")
+            .await;
+        if self.difference(sql, prepared, error).await.is_none() {
+            self.both("SET sql_mode = @mode").await;
+        }
+        let differs = async |sql: &Sql| self.difference(sql, prepared, error).await.is_some();
+        let smallest = shrink::smallest(sql, differs).await;
+        let report = self.difference(&smallest, prepared, error).await;
+        self.both("SET sql_mode = @mode").await;
+        report.unwrap_or("none, it does not differ a second time".to_string())
     }
 
     async fn look(&mut self) {
@@ -178,6 +294,24 @@ impl Duel {
     }
 }
 
+fn shown(sql: &Sql, prepared: bool) -> String {
+    match prepared {
+        true => format!("{} with {:?}", sql.prepared().0, sql.prepared().1),
+        false => sql.text(),
+    }
+}
+
+/// Runs a statement and takes back what it changed; that needs autocommit to be off.
+async fn tried(conn: &mut Conn, sql: &Sql, prepared: bool) -> Said {
+    if sql.kind == Kind::Select {
+        return Said::by(conn, sql, prepared).await;
+    }
+    conn.query_drop("SAVEPOINT tried").await.unwrap();
+    let said = Said::by(conn, sql, prepared).await;
+    conn.query_drop("ROLLBACK TO tried").await.unwrap();
+    said
+}
+
 /// A condition compares a text that is no number with one.
 const NO_NUMBER: u16 = 1292;
 
@@ -203,7 +337,7 @@ fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
 
 /// Random statements of one seed on a proxy and on a server: how many were compared, and how many refused.
 pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
-    let mut duel = Duel::start(seed, ours, theirs).await;
+    let mut duel = Duel::start("random", seed, ours, theirs).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for n in 0..statements() {
         let sql = match n < 3 * TABLES.len() {
@@ -246,4 +380,98 @@ async fn random_statements_agree() {
     }
     println!("{compared} statements compared, {refused} refused");
     assert!(compared > refused, "{compared} compared, {refused} refused");
+}
+
+/// Tables with rows on the shared proxy and on the plain server.
+async fn filled(name: &str, seed: u64) -> (Duel, Grammar) {
+    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let mut duel = Duel::start(name, seed, ours.await, theirs.await).await;
+    let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
+    for table in TABLES.iter().cycle().take(3 * TABLES.len()) {
+        duel.run(&grammar.first_rows(table), false).await;
+    }
+    (duel, grammar)
+}
+
+#[tokio::test]
+async fn nested_reads_agree() {
+    let (mut answered, mut with_rows, mut refused, mut all) = (0, 0, 0, 0);
+    let mut different = Vec::new();
+    for seed in seeds_or(1..4) {
+        let (mut duel, _) = filled("nested", seed).await;
+        for t in &TABLES {
+            duel.both(&format!("UPDATE {} SET v = NULL WHERE v MOD 7 = 0", t.name))
+                .await;
+        }
+        let mut reads = reads::Reads::new(Rng(seed));
+        for _ in 0..statements() {
+            let (sql, prepared) = (reads.statement(), reads.rng.chance(40));
+            // Reads leave nothing behind that a report would have to mention.
+            duel.told.clear();
+            all += 1;
+            match duel.try_run(&sql, prepared).await.map(|said| said.seen) {
+                Ok(Seen::Answer { rows, .. }) => {
+                    answered += 1;
+                    with_rows += usize::from(!rows.is_empty());
+                }
+                Ok(Seen::Error(1235, _, why)) => {
+                    if Said::by(&mut duel.theirs, &sql, prepared)
+                        .await
+                        .error()
+                        .is_none()
+                    {
+                        println!("refused: {}\n  {why}", sql.text());
+                        refused += 1;
+                    }
+                }
+                Ok(Seen::Error(..)) => {}
+                Err(report) => {
+                    println!("{report}");
+                    different.push(seed);
+                }
+            }
+        }
+    }
+    println!("{all} reads: {answered} answered, {with_rows} with rows, {refused} refused");
+    assert!(different.is_empty(), "differences with seeds {different:?}");
+    assert!(with_rows * 2 > all && refused * 100 < answered);
+}
+
+#[tokio::test]
+async fn updates_and_deletes_warn_alike() {
+    let mut warnings = 0;
+    for seed in seeds_or(1..3) {
+        let (mut duel, mut grammar) = filled("warned", seed).await;
+        for _ in 0..statements() / 5 {
+            let (sql, prepared) = (grammar.change_that_warns(), grammar.rng.chance(40));
+            warnings += duel.run(&sql, prepared).await.warnings.len();
+        }
+        duel.look().await;
+    }
+    assert!(warnings > statements() / 5, "{warnings}");
+}
+
+#[tokio::test]
+async fn a_difference_is_reported_as_the_smallest_statement_that_shows_it() {
+    let (mut duel, _) = filled("shrunk", 0).await;
+    let sql = |kind, text: &str| Sql::new(kind, false, text.to_string(), Vec::new());
+    let read = "SELECT h.id, ABS(q.p + 1) FROM h JOIN (SELECT v, @side AS p FROM o) q ON q.v > h.v";
+    let write = "DELETE FROM h WHERE id < 100 AND (id = -1 OR @side = 1) AND b <> 'x'";
+    duel.ours.query_drop("SET @side = 1").await.unwrap();
+    duel.theirs.query_drop("SET @side = 2").await.unwrap();
+    let report = duel
+        .try_run(&sql(Kind::Select, read), false)
+        .await
+        .err()
+        .unwrap();
+    assert!(report.contains("smallest: SELECT @side\n"), "{report}");
+    let report = duel
+        .try_run(&sql(Kind::Write, write), false)
+        .await
+        .err()
+        .unwrap();
+    assert!(
+        report.contains("smallest: DELETE FROM h WHERE @side = 1\n"),
+        "{report}"
+    );
 }

@@ -6,7 +6,7 @@ use super::schema::{Column, TABLES, Table, Type};
 use mysql_async::Params;
 
 /// Stands for the next literal.
-const MARK: char = '\u{1}';
+pub const MARK: char = '\u{1}';
 
 /// What a statement is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,11 +22,24 @@ pub struct Sql {
     pub kind: Kind,
     /// Its rows have one order only.
     pub is_ordered: bool,
-    skeleton: String,
-    literals: Vec<Literal>,
+    /// Its condition is evaluated once for each row, whatever the plan.
+    pub warns_by_row: bool,
+    pub skeleton: String,
+    pub literals: Vec<Literal>,
 }
 
 impl Sql {
+    /// The skeleton has a `MARK` for each literal.
+    pub fn new(kind: Kind, is_ordered: bool, skeleton: String, literals: Vec<Literal>) -> Sql {
+        Sql {
+            kind,
+            is_ordered,
+            warns_by_row: false,
+            skeleton,
+            literals,
+        }
+    }
+
     /// True for INSERT and REPLACE of several rows.
     pub fn gives_several_rows(&self) -> bool {
         let several = ["), (", " SELECT "];
@@ -126,12 +139,7 @@ impl Grammar {
 
     pub fn done(&mut self, kind: Kind, is_ordered: bool, skeleton: String) -> Sql {
         let literals = std::mem::take(&mut self.literals);
-        Sql {
-            kind,
-            is_ordered,
-            skeleton,
-            literals,
-        }
+        Sql::new(kind, is_ordered, skeleton, literals)
     }
 
     /// Marks a value's place.
