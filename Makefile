@@ -7,7 +7,7 @@ help:
 	@echo "make quickstart   private MariaDB shards, the proxy and a demo database on this machine"
 	@echo "make test         all tests (installs MariaDB and the client drivers they need)"
 	@echo "make test-mysql   the same comparison over real MySQL servers, which it brings into target/"
-	@echo "make compare      every statement of tests/compare/schemas over 1, 2, 4 and 7 shards, beside one server"
+	@echo "make compare      tests/compare/schemas, JOB and TPC-DS over 1, 2, 4 and 7 shards, beside one server"
 	@echo "make verify       format, lints, docs, house rules and tests; changes nothing"
 	@echo "make fix          format, and repair what lints can"
 	@echo "make fuzz        packets, logins and statements, SECONDS_EACH=60 each"
@@ -55,15 +55,18 @@ test-mysql: install-test-tools
 	tests/servers/mysql.sh get target/mysql-server
 	SHARDWRIGHT_MYSQL=$(CURDIR)/target/mysql-server cargo test --workspace --features mysql-server --test it -- mysql
 
-# An ordinary test run takes a part of these, over two shards.
+# An ordinary test run takes a part of these, over two shards, and none of the benchmarks.
 compare: install-servers
+	$(call install,go:golang-go perl:perl)
+	tests/compare/benchmarks.sh target/benchmarks
 	for shards in 1 2 4 7; do \
-	  SHARDWRIGHT_COMPARE=$$shards cargo test --test it -- schemas --nocapture || exit 1; \
+	  SHARDWRIGHT_COMPARE=$$shards SHARDWRIGHT_BENCHMARKS=$(CURDIR)/target/benchmarks \
+	    cargo test --workspace --features benchmark-queries --test it -- schemas:: --nocapture || exit 1; \
 	done
 
 verify: install-test-tools
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --features mysql-server -- -D warnings
+	cargo clippy --workspace --all-targets --features mysql-server,benchmark-queries -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	cargo test --workspace
 

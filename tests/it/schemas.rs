@@ -5,6 +5,8 @@
 //! make; `make compare` runs all of them.
 //! SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA] chooses, e.g. `4:tpch`, and then all statements run.
 
+#[cfg(feature = "benchmark-queries")]
+mod benchmarks;
 pub mod script;
 
 use crate::cluster::{Cluster, connect, plain};
@@ -140,14 +142,18 @@ impl Both {
         let is_sorted = !script::has_order(sql);
         let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, is_sorted).await;
         let ours = see(&mut self.ours, sql, prepared, Params::Empty, is_sorted).await;
+        self.count(sql, prepared, (&ours, &theirs), tally);
+    }
+
+    fn count(&self, sql: &str, prepared: bool, (ours, theirs): (&Seen, &Seen), tally: &mut Tally) {
         tally.statements.insert(sql.to_string());
-        match (&ours, &theirs) {
+        match (ours, theirs) {
             (Seen::Error(1235, _, why), Seen::Answer { .. }) => {
                 let list = tally.refused.entry(why.clone()).or_default();
                 list.push(sql.to_string());
             }
             (Seen::Error(..), Seen::Error(..)) => tally.compared += 1,
-            _ if self.agree(&ours, &theirs) => tally.compared += 1,
+            _ if self.agree(ours, theirs) => tally.compared += 1,
             _ => {
                 let how = if prepared { "prepared" } else { "text" };
                 let (ours, theirs) = (ours.shown(), theirs.shown());
