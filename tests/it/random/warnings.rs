@@ -30,7 +30,7 @@ pub async fn of_change(conn: &mut Conn, sql: &Sql, seen: &Seen) -> Vec<String> {
         ));
     }
     for (level, code, text) in listed {
-        let is_of_value = text.contains(" at row ")
+        let is_of_value = text.contains(" for column ")
             || ["Column ", "Duplicate "]
                 .iter()
                 .any(|w| text.starts_with(w));
