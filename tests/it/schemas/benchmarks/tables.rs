@@ -68,6 +68,9 @@ impl Table {
     }
 }
 
+/// Table, column, type, length, whether it may be NULL, and its kind of key.
+type Described = (String, String, String, Option<usize>, bool, String);
+
 /// Runs the definitions in a new database of a plain server, which spares us parsing them.
 pub async fn read(server: &mut Conn, database: &str, definitions: &[String]) -> Vec<Table> {
     let first = [
@@ -81,8 +84,7 @@ pub async fn read(server: &mut Conn, database: &str, definitions: &[String]) -> 
     let sql = "SELECT table_name, column_name, column_type, character_maximum_length, is_nullable = 'YES', \
                column_key FROM information_schema.columns WHERE table_schema = DATABASE() \
                ORDER BY table_name, ordinal_position";
-    let columns: Vec<(String, String, String, Option<usize>, bool, String)> =
-        server.query(sql).await.unwrap();
+    let columns: Vec<Described> = server.query(sql).await.unwrap();
     let mut tables: Vec<Table> = Vec::new();
     for (table, name, kind, length, is_nullable, key) in columns {
         if tables.last().is_none_or(|t| t.name != table) {
