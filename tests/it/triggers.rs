@@ -117,6 +117,14 @@ async fn other_rows_of_a_trigger_stay_on_its_shard() {
             "without saying",
         ),
         (
+            trigger("DELETE FROM log WHERE NOT {v 1 AND id = NEW.id AND 1}"),
+            "without saying",
+        ),
+        (
+            trigger("DELETE FROM log WHERE INTERVAL 1 AND id = NEW.id AND 1 DAY + CURRENT_DATE"),
+            "without saying",
+        ),
+        (
             trigger("INSERT INTO small (id) VALUES (NEW.id)"),
             "same type",
         ),
@@ -154,6 +162,27 @@ async fn other_rows_of_a_trigger_stay_on_its_shard() {
     let logged: Option<u32> = c.query_first("SELECT COUNT(*) FROM log").await.unwrap();
     assert_eq!(logged, Some(0));
     run(&mut c, &["DROP TRIGGER logs", "DROP TABLE log"]).await;
+}
+
+#[tokio::test]
+async fn no_trigger_stays_with_a_name_that_is_free() {
+    let (mut c, _db) = database().await;
+    let made = [
+        "CREATE TABLE p (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)",
+        "CREATE TABLE c (k INT, n INT, PRIMARY KEY (k, n)) SHARD BY HASH (k)",
+        "CREATE TABLE f (k INT PRIMARY KEY, FOREIGN KEY (k) REFERENCES p (k)) SHARD BY HASH (k)",
+        "CREATE TRIGGER adds AFTER INSERT ON p FOR EACH ROW INSERT INTO c (k, n) VALUES (NEW.k, NEW.v)",
+        "CREATE TRIGGER counts BEFORE UPDATE ON p FOR EACH ROW \
+         SET NEW.v = (SELECT COUNT(*) FROM p WHERE k = NEW.k)",
+    ];
+    run(&mut c, &made).await;
+    assert_eq!(error_of(&mut c, "DROP TABLE c, p").await.0, 1451);
+    run(&mut c, &["INSERT INTO p VALUES (1, 1)"]).await;
+    for sql in ["RENAME TABLE p TO old", "ALTER TABLE p RENAME TO old"] {
+        let (code, text) = error_of(&mut c, sql).await;
+        assert!(code == 1235 && text.contains("trigger counts"), "{text}");
+    }
+    run(&mut c, &["DROP TABLE f, c, p"]).await;
 }
 
 /// A row that is written goes through the triggers; true of every place that it may have.

@@ -270,13 +270,13 @@ impl std::fmt::Display for Action {
 }
 
 impl Catalog {
-    /// Triggers of sharded tables that use another table, each with its own.
+    /// Triggers of sharded tables that use rows of a table, each with its own, which may be that one.
     pub fn triggers_using<'c>(
         &'c self,
         used: &'c TableName,
     ) -> impl Iterator<Item = (&'c TableName, &'c Trigger)> {
         let tables = self.tables.values().filter(|t| t.sharding().is_some());
-        let beside = tables.filter(move |t| t.name.database == used.database && t.name != *used);
+        let beside = tables.filter(move |t| t.name.database == used.database);
         let all = beside.flat_map(|of| of.definition.triggers.iter().map(|t| (&of.name, t)));
         all.filter(|(_, t)| t.others().iter().any(|o| o.table == used.table))
     }

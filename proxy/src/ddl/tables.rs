@@ -16,6 +16,27 @@ use sql::ObjectName;
 use sql::splice::Splices;
 use std::ops::Range;
 
+/// A table goes behind those whose triggers use it: a DROP can stop midway, and no trigger must stay with a
+/// name that anything could get.
+fn in_order_of_dropping(
+    catalog: &catalog::Catalog,
+    mut left: Vec<TableName>,
+) -> Result<Vec<TableName>, Stop> {
+    let mut order = Vec::new();
+    while let Some(first) = left.first() {
+        let unused = |name: &TableName| {
+            let gone = [&order[..], std::slice::from_ref(name)].concat();
+            check_unused(catalog, name, &gone)
+        };
+        let next = left.iter().position(|name| unused(name).is_ok());
+        if next.is_none() {
+            unused(first)?;
+        }
+        order.push(left.remove(next.unwrap_or(0)));
+    }
+    Ok(order)
+}
+
 impl Change<'_> {
     pub(super) async fn drop_tables(
         &mut self,
@@ -24,11 +45,8 @@ impl Change<'_> {
     ) -> Result<(), Stop> {
         let names = tables.iter().map(|t| self.full_name(t));
         let names: Vec<TableName> = names.collect::<Result<_, _>>()?;
-        for name in &names {
-            check_unused(&self.worker.catalog(), name, &names)?;
-        }
-        let mut missing = Vec::new();
-        for name in names {
+        let (mut missing, mut view) = (Vec::new(), None);
+        for name in in_order_of_dropping(&self.worker.catalog(), names)? {
             let Some(entry) = self.find(&name) else {
                 if !self.drop_sequence(&name).await? {
                     missing.push(name);
@@ -36,12 +54,15 @@ impl Change<'_> {
                 continue;
             };
             if entry.is_view() {
-                let view = name.to_string();
-                return Err(NameError::IsView { view }.into());
+                view.get_or_insert(name.to_string());
+                continue;
             }
             let step = steps::drop_table(&self.worker.catalog(), &entry);
             self.step_on_held(step, Effect::DropTables(vec![name]))
                 .await?;
+        }
+        if let Some(view) = view {
+            return Err(NameError::IsView { view }.into());
         }
         self.missing(&missing, if_exists, |tables| NameError::UnknownTables {
             tables,

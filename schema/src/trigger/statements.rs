@@ -19,6 +19,9 @@ const NO_COLUMNS: &str = "\
 /// Words beside which AND does not join conditions that all hold.
 const LOOSER: &str = "OR XOR BETWEEN CASE";
 
+/// What ends an INTERVAL, of the usual ones.
+const UNITS: &str = "MICROSECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR";
+
 /// Those of one body.
 pub(super) struct Statements<'a> {
     body: Body<'a>,
@@ -191,8 +194,15 @@ impl<'a> Statements<'a> {
         let outer = self.outer(start..tokens.end);
         let is_looser = |at: &usize| {
             let token = body.tokens[*at];
+            // INTERVAL a AND b DAY: the unit closes it like a parenthesis.
+            let is_one_value = body.tokens.get(at + 1).is_some_and(|t| t.is_literal())
+                && body
+                    .tokens
+                    .get(at + 2)
+                    .is_some_and(|t| body.is_one_of(*t, UNITS));
             body.is_one_of(token, LOOSER)
-                || matches!(&body.text[token.range()], b"||" | b"|" | b":=")
+                || body.is_word(token, "INTERVAL") && !is_one_value
+                || matches!(&body.text[token.range()], b"||" | b"|" | b":=" | b"{")
         };
         if outer.iter().any(is_looser) {
             return Some(rows);
