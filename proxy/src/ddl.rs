@@ -59,6 +59,8 @@ struct Change<'s> {
     clock: Option<String>,
     /// What runs is a definition with a definer of its own, which the management account stores.
     defines: Defines,
+    /// It fills a table by a query, whose stored functions may assign user variables.
+    has_query: bool,
     /// Connections that keep others off the table that changes.
     held: Vec<Held>,
     /// The catalog when it began.
@@ -78,6 +80,7 @@ impl<'s> Change<'s> {
             client: &mut s.client,
             branches: &mut s.branches,
             defines: Defines::Nothing,
+            has_query: false,
             held: Vec::new(),
             began: s.worker.catalog(),
             ok: OkPacket::default(),

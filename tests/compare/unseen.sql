@@ -49,6 +49,8 @@ SET @a = (@assigned := 'by a value'), time_zone = 'nowhere'
 SELECT @assigned
 SET @a = assigns('by a function'), time_zone = 'nowhere'
 SELECT @assigned
+CREATE TABLE filled SELECT assigns('by a query') AS a
+SELECT @assigned
 SET @old = 0
 INSERT INTO t VALUES (1, 0), (1, 0) ON DUPLICATE KEY UPDATE a = (@old := a) + 1
 SELECT @old

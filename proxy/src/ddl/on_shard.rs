@@ -177,7 +177,11 @@ impl Change<'_> {
             return self.run_under_locks(shard, sql, ends).await;
         }
         if let Some(login) = self.login_of_change(shard) {
-            return self.run_as(&login?, sql, ends).await;
+            let login = login?;
+            let mut conn = self.connect_for_change(&login).await?;
+            let done = self.change_over(&mut conn, &login, sql, ends).await;
+            self.take_variables(&mut conn).await;
+            return done;
         }
         let pool = self.worker.pool(shard)?;
         let mut lease = pool
@@ -205,7 +209,25 @@ impl Change<'_> {
             .await;
         // DROP DATABASE may have taken the current database away.
         conn.dirty |= answer.is_err();
-        warned(conn, answer?.ok.unwrap_or_default()).await
+        let done = warned(conn, answer?.ok.unwrap_or_default()).await;
+        self.take_variables(conn).await;
+        conn.dirty |= self.has_query;
+        done
+    }
+
+    /// The session gets what a query has assigned. The change is made by now, whatever becomes of this.
+    async fn take_variables(&mut self, conn: &mut ServerConn) {
+        if !self.has_query || conn.dirty {
+            return;
+        }
+        let mariadb = self.worker.flavor.get().mariadb;
+        let taken = async {
+            let names = conn.user_variable_names(mariadb).await?;
+            crate::exec::user_variables::take_from((&self.worker, self.client), conn, &names).await
+        };
+        if taken.await.is_err() {
+            tracing::debug!("user variables were not read behind CREATE TABLE ... SELECT");
+        }
     }
 
     /// On the session's own connection, which holds the locks: another would wait for them.

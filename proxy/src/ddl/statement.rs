@@ -80,6 +80,8 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
         return made.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
     }
     let mut change = Change::of(s);
+    let is_select = |t: &sql::Token| router::traits::is_word(run.text, *t, b"SELECT");
+    change.has_query = matches!(ddl, Ddl::CreateTable(_)) && run.lexed.tokens.iter().any(is_select);
     change.run(ddl, run).await?;
     let Change { ok, notes, .. } = change;
     Ok(answer(s, ok, notes, run))

@@ -3,7 +3,9 @@
 
 use super::Run;
 use crate::session::allowed::{SETTINGS_BYTES_MAX, check_size};
+use crate::session::client_state::ClientState;
 use crate::session::{Session, Stop};
+use crate::worker::Worker;
 use catalog::ShardId;
 use shard::verbs::read_back::{VariableValue, user_variables, user_variables_within};
 use shard::{ServerConn, ShardError};
@@ -43,13 +45,13 @@ pub(crate) async fn take_over(
 }
 
 /// The same from a connection that the session has for one statement.
-pub(super) async fn take_from(
-    s: &mut Session,
+pub(crate) async fn take_from(
+    (worker, client): (&Worker, &mut ClientState),
     conn: &mut ServerConn,
     names: &[String],
 ) -> Result<(), Stop> {
     let readings = user_variables(conn, names).await?;
-    let (mut session, mut there) = ((*s.client.settings.all).clone(), (*conn.settings).clone());
+    let (mut session, mut there) = ((*client.settings.all).clone(), (*conn.settings).clone());
     for (name, value) in &readings {
         there.set(name, value);
         if value != "NULL" || session.get(name).is_some() {
@@ -57,8 +59,8 @@ pub(super) async fn take_from(
         }
     }
     check_size(&session)?;
-    conn.settings = s.worker.intern(there);
-    s.client.settings.put(&s.worker, session);
+    conn.settings = worker.intern(there);
+    client.settings.put(worker, session);
     Ok(())
 }
 

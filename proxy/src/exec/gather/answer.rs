@@ -104,7 +104,12 @@ async fn learn(
     }
     if traits.writes_user_variables {
         // Some may have been assigned before an error.
-        user_variables::take_from(s, conn, &user_variables::named(run)).await?;
+        user_variables::take_from(
+            (&s.worker, &mut s.client),
+            conn,
+            &user_variables::named(run),
+        )
+        .await?;
     }
     Ok(outcome)
 }
