@@ -127,6 +127,12 @@ impl Login {
         }
     }
 
+    /// False while an account is not made on this shard.
+    pub fn has_account(&self, account: AccountId) -> bool {
+        let accounts = self.accounts.as_ref();
+        accounts.is_none_or(|all| all.get(account).is_some())
+    }
+
     /// With user and password of the account.
     fn named(&self) -> Result<Login, ShardError> {
         let wanted = Some(self.account).filter(|id| *id != AccountId::OWN);

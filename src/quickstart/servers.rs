@@ -101,7 +101,9 @@ pub(crate) fn is_running(pid: i32) -> bool {
         .rsplit(')')
         .next()
         .and_then(|s| s.trim().chars().next());
-    is_alive(pid) && !matches!(state, Some('Z') | None)
+    // The first thread waits to be reaped while others, with all files and locks, are still ending.
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+    is_alive(pid) && (!matches!(state, Some('Z') | None) || threads > 1)
 }
 
 /// What an option must not change: where a server is found, and who reaches it.

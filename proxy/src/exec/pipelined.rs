@@ -54,9 +54,15 @@ pub(super) fn pipeline(
         s.worker.pipeline(shard, class, settings, database, needs)
     };
     // Opened at the first statement that may ever need it, before a rush of others.
-    let pipe = of_all_readers(s, run)
-        .and_then(|(account, database)| of(account, Some(database)))
-        .or_else(|| of(class.account, s.client.database.on_servers()))?;
+    let own = || of(class.account, s.client.database.on_servers());
+    let pipe = match of_all_readers(s, run) {
+        None => own(),
+        // Where there is no room, own pipelines must fall idle to make some.
+        Some((account, database)) => of(account, Some(database)).or_else(|| {
+            let is_there = s.worker.pool(shard).ok()?.login.has_account(account);
+            (!is_there).then(own)?
+        }),
+    }?;
     let eligible = run.plan.eligibility.may_pipeline(pipe.fastest_alone_us());
     eligible.then_some(pipe)
 }

@@ -55,7 +55,13 @@ async fn an_attempt_that_dies_anywhere_changes_nothing() {
             });
             last = sql;
         }
+        let thread = conn.thread_id;
         drop(conn);
+        // Its locks go a little later, and the next attempt waits for none.
+        let there = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {thread}");
+        while twins.plain.query_first(&there).await.unwrap() == Some(1) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
         if last == "COMMIT" {
             break;
         }

@@ -87,6 +87,17 @@ async fn see(c: &mut Conn, sql: &str) -> String {
     seen.replace("_kept`", "_plain`")
 }
 
+/// Tries again as proxies do: other tests use the same server, and nothing waits there for more than a second.
+async fn until_ready(mut attempt: impl AsyncFnMut() -> Kept) {
+    let mut kept = attempt().await;
+    for _ in 0..20 {
+        if matches!(kept, Kept::Busy(_)) {
+            kept = attempt().await;
+        }
+    }
+    assert_eq!(kept, Kept::Ready);
+}
+
 /// What undo needs of the server, as the proxies make it.
 async fn prepare(c: &mut Conn) {
     for sql in [
@@ -146,8 +157,8 @@ impl<'a> Twins<'a> {
         for table in infos.keys() {
             let table = TableName::new(&database, table);
             for _ in 0..2 {
-                let kept = setup::keep_images(&mut conn, &table, KEPT).await.unwrap();
-                assert_eq!(kept, Kept::Ready);
+                until_ready(async || setup::keep_images(&mut conn, &table, KEPT).await.unwrap())
+                    .await;
             }
         }
         let all = setup::tables(&mut conn).await.unwrap().tables;
@@ -231,8 +242,7 @@ impl<'a> Twins<'a> {
             .await
             .unwrap();
         for t in self.tables.iter() {
-            let kept = setup::keep_no_images(&mut conn, t.table()).await.unwrap();
-            assert_eq!(kept, Kept::Ready);
+            until_ready(async || setup::keep_no_images(&mut conn, t.table()).await.unwrap()).await;
         }
         for suffix in ["kept", "plain", "never"] {
             let sql = format!("DROP DATABASE {}_{suffix}", self.name);
