@@ -104,6 +104,20 @@ async fn a_time_of_the_repeated_hour_is_stored_as_it_is_or_refused() {
 }
 
 #[tokio::test]
+async fn a_constant_of_a_view_decides_no_comparison() {
+    let (mut c, _) = tables().await;
+    let more = "CREATE TABLE u (id INT PRIMARY KEY, s CHAR(1) COLLATE utf8mb4_unicode_ci) \
+                SHARD BY HASH (id); INSERT INTO u VALUES (1, 'x'), (2, 'X'); \
+                SET NAMES utf8mb4 COLLATE utf8mb4_bin; CREATE VIEW vk AS SELECT id, 'x' k FROM o; \
+                CREATE VIEW named AS SELECT id, 'x' COLLATE utf8mb4_unicode_ci k FROM o";
+    c.query_drop(more).await.unwrap();
+    let join = |view| format!("SELECT COUNT(*) FROM {view} v JOIN u ON v.k = u.s");
+    let (code, text) = error_of(&mut c, &join("vk")).await;
+    assert!(code == 1235 && text.contains("COLLATE"), "{text}");
+    assert_eq!(c.query_first(join("named")).await.unwrap(), Some(2));
+}
+
+#[tokio::test]
 async fn what_was_prepared_without_a_database_runs_in_any() {
     let (mut c, db) = tables().await;
     c.query_drop("CREATE PROCEDURE p() DO 1").await.unwrap();

@@ -5,6 +5,7 @@
 //! tables go when it ends: dropped, or with their connection.
 
 pub(super) mod answer;
+mod constants;
 pub(crate) mod definition;
 pub(super) mod fill;
 mod in_order;

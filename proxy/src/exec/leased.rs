@@ -439,10 +439,7 @@ pub(crate) async fn learn(s: &mut Session, shard: ShardId, end: RelayEnd, traits
     };
     outcome.shards.push(shard);
     if let Some(err) = end.err {
-        if let Some(branch) = s.branches.get(shard) {
-            branch.pins.user_variables |= traits.writes_user_variables;
-        }
-        after_error(s, shard, err.code).await;
+        after_error(s, shard, err.code, traits).await;
         outcome.error = Some(Box::new(err));
         if traits.stored_code
             && let Some(branch) = s.branches.get(shard)
@@ -504,8 +501,11 @@ pub(crate) async fn learn(s: &mut Session, shard: ShardId, end: RelayEnd, traits
     Ok(outcome)
 }
 
-/// Looks at the transaction after an ERR packet.
-async fn after_error(s: &mut Session, shard: ShardId, code: u16) {
+/// Looks at the transaction after an ERR packet. Variables that were assigned by then stay on the connection.
+async fn after_error(s: &mut Session, shard: ShardId, code: u16, traits: Traits) {
+    if let Some(branch) = s.branches.get(shard) {
+        branch.pins.user_variables |= traits.writes_user_variables;
+    }
     if code == DURING_COMMIT && s.branches.in_transaction() {
         // The engine has given it up, whatever the server says of it.
         s.branches.rollback_all().await;

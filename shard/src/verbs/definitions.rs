@@ -43,7 +43,7 @@ impl ServerConn {
             .await
     }
 
-    /// Those among the text columns of a view that MariaDB takes for JSON, of which SHOW COLUMNS says nothing.
+    /// The text columns of a view that MariaDB takes for JSON, of which SHOW COLUMNS says nothing.
     /// No row is read.
     pub async fn json_columns(
         &mut self,
@@ -62,6 +62,14 @@ impl ServerConn {
         let answers = self.rows_of(&sql).await?.into_iter().flatten();
         let json = texts.iter().zip(answers).filter(|(_, a)| a == "[{}]");
         Ok(json.map(|(c, _)| c.to_string()).collect())
+    }
+
+    /// True if a text column of a view is a constant, whose collation gives way to any column's.
+    pub async fn is_constant_text(&mut self, view: &str, column: &str) -> Result<bool, ShardError> {
+        const OF_CONSTANTS: u64 = 4;
+        let column = quote_name(column);
+        let sql = format!("SELECT COERCIBILITY((SELECT {column} FROM {view} LIMIT 0))");
+        Ok(self.run(&sql).await?.number() >= Some(OF_CONSTANTS))
     }
 
     /// The next AUTO_INCREMENT value of a table. A connection to MySQL is not used again.

@@ -14,7 +14,7 @@ impl ServerConn {
         Ok(rows.filter_map(|row| row.into_iter().next()).collect())
     }
 
-    /// The numbers in some of them, 0 for NULL, for those of `tables` that the account sees there. `raw` is the
+    /// The numbers in some of them, 0 for NULL, for those of `tables` that the account sees. `raw` is the
     /// connection's NO_BACKSLASH_ESCAPES.
     pub async fn sizes_of(
         &mut self,

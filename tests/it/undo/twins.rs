@@ -87,7 +87,7 @@ async fn see(c: &mut Conn, sql: &str) -> String {
     seen.replace("_kept`", "_plain`")
 }
 
-/// Tries again as proxies do: other tests use the same server, and nothing waits there for more than a second.
+/// Tries again as proxies do: other tests use the same server, and nothing waits there beyond a second.
 async fn until_ready(mut attempt: impl AsyncFnMut() -> Kept) {
     let mut kept = attempt().await;
     for _ in 0..20 {

@@ -111,6 +111,7 @@ async fn tables(
         sources = sources.writing();
     }
     scratch.searches = route.searches.clone();
+    super::constants::check(&mut sources, catalog, route).await?;
     let targets = stand_ins(&mut sources, scratch, route, staged).await?;
     let (mut schedule, mut budget) = (Schedule::new(route), Budget::new(worker));
     while let Some(step) = schedule.step() {
