@@ -62,7 +62,7 @@ impl ServerConn {
         for sql in [
             &format!("CREATE TEMPORARY TABLE {copy} LIKE {name}"),
             "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-            // Rows that are there may be such as nobody could insert today.
+            // Rows that are there may be such as no INSERT would take today.
             "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'",
             &format!("INSERT INTO {copy} ({columns}) SELECT {columns} FROM {name}"),
             "SET SESSION sql_mode = DEFAULT",

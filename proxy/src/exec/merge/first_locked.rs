@@ -110,7 +110,7 @@ fn locks_gaps(s: &Session) -> bool {
     !level.is_some_and(|level| level.to_ascii_uppercase().contains("COMMITTED"))
 }
 
-/// The rows that the statement would give under an isolation level; `None` if that cannot be told.
+/// The rows that the statement would give under an isolation level; `None` if that is not known.
 async fn look(
     s: &mut Session,
     (route, first): (&MergeRoute, &FirstLocked),

@@ -1,5 +1,5 @@
 //! A locking read with LIMIT: each shard is asked for as many rows as it has in the answer, which a read
-//! without locks tells.
+//! without locks shows.
 
 use super::{Merge, MergeRoute};
 use crate::analyze::Analysis;
