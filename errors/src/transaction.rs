@@ -126,6 +126,17 @@ area! {
         "The transaction was rolled back on every shard: shard {shard} could not begin to keep images of \
          table {table} ({why}); repeat it";
 
+    /// In mode `compensating`, a row whose last change may be undone yet is changed by nobody. This is what
+    /// the shard says, which has taken back the statement alone.
+    RowInDoubt = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
+        "The last change of a row belongs to a transaction over several shards that is in doubt; roll back, \
+         and repeat";
+
+    /// The same inside of a transaction, which must not keep the row locked: the undo needs it.
+    GaveWayToUndo = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: the last change of one of its rows belongs to a \
+         transaction that is in doubt, or being undone (SHOW GLOBAL TRANSACTIONS); repeat it";
+
     /// In mode `compensating`, what a transaction has changed beside its home must be undone within
     /// reasonable time if home does not commit. The settings are in the configuration, under
     /// `[transactions]`.

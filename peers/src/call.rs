@@ -10,7 +10,7 @@ mod log;
 mod sessions;
 mod statistics;
 
-pub use commits::{HoldCommits, ReleaseCommits};
+pub use commits::{CommitsAsked, HoldCommits, ReleaseCommits};
 pub use contenders::{BranchConnection, Contender, ContendersAsked, GiveWay};
 pub use counters::{Counters, CountersAsked, POOL_STATES};
 pub use kill::{KillAsked, Killed};
@@ -47,6 +47,8 @@ pub enum PeerCall {
     Contenders(ContendersAsked),
     /// End one of them.
     GiveWay(GiveWay),
+    /// Commits over several shards that are on their way.
+    Commits(CommitsAsked),
     /// Hold up commits over several shards.
     HoldCommits(HoldCommits),
     /// Let them go on.
@@ -78,6 +80,8 @@ pub enum PeerAnswer {
     Contenders(Vec<Contender>),
     /// To [`PeerCall::GiveWay`]: false if it has ended already.
     GiveWay(bool),
+    /// To [`PeerCall::Commits`].
+    Commits(Vec<String>),
     /// To [`PeerCall::HoldCommits`]: true once none is on its way.
     HoldCommits(bool),
     /// To [`PeerCall::ReleaseCommits`].
@@ -161,6 +165,7 @@ ask!(Sessions(SessionsAsked) -> Vec<SessionView>, repeatable: true);
 ask!(Kill(KillAsked) -> Killed, repeatable: false);
 ask!(Counters(CountersAsked) -> Counters, repeatable: true);
 ask!(Contenders(ContendersAsked) -> Vec<Contender>, repeatable: true);
+ask!(Commits(CommitsAsked) -> Vec<String>, repeatable: true);
 ask!(ReleaseCommits(ReleaseCommits) -> (), repeatable: true);
 ask!(GiveWay(GiveWay) -> bool, repeatable: true);
 ask!(Log(LogAsked) -> Logged, repeatable: true);

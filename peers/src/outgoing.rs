@@ -105,7 +105,10 @@ impl Outgoing {
         };
         let config = trust::client(&self.me, &port.key).map_err(|e| unreachable(e.to_string()))?;
         let tcp = TcpStream::connect(&port.address).await;
-        let tcp = tcp.map_err(|e| unreachable(e.to_string()))?;
+        let tcp = tcp.map_err(|e| match e.kind() {
+            io::ErrorKind::ConnectionRefused => Silent::Closed(at.clone()),
+            _ => unreachable(e.to_string()),
+        })?;
         // Messages are small and somebody waits for each.
         tcp.set_nodelay(true)
             .map_err(|e| unreachable(e.to_string()))?;

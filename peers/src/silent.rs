@@ -16,6 +16,9 @@ pub enum Silent {
         /// What the system said.
         why: String,
     },
+    /// Its machine answers that nothing listens there.
+    #[error("cannot be reached at {0}: connection refused")]
+    Closed(String),
     /// Somebody else answers at its address.
     #[error("is not who answers at {0}: the certificate there is another than the registered one")]
     NotItself(String),
@@ -36,6 +39,13 @@ pub enum Silent {
     /// The answer makes no sense here.
     #[error("sent an answer that this version does not know: {0}")]
     Garbled(String),
+}
+
+impl Silent {
+    /// True if the process has ended, as against one that is frozen or cut off.
+    pub fn is_dead(&self) -> bool {
+        matches!(self, Silent::Closed(_) | Silent::NotItself(_))
+    }
 }
 
 /// A proxy's refusal of a call.

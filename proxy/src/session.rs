@@ -12,6 +12,7 @@ pub(crate) mod counters;
 pub(crate) mod current_database;
 mod described;
 pub(crate) mod diagnostics;
+pub(crate) mod guarded;
 mod kept;
 mod lock_waits;
 pub(crate) mod long_data;

@@ -330,6 +330,7 @@ fn look_after_shards(proxy: &Shared, service: Rc<Service>, is_mover: bool) {
         meta: proxy.meta.clone(),
         config: proxy.transactions.clone(),
         board: proxy.recovery.clone(),
+        peers: proxy.peers.clone(),
     };
     let rebalancer = Rebalancer {
         meta: proxy.meta.clone(),

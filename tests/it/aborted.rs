@@ -2,6 +2,7 @@
 //! meanwhile, and what is left afterwards.
 
 mod anomalies;
+mod guard;
 mod statements;
 
 use crate::cluster::{Cluster, connect, error_of};

@@ -14,6 +14,7 @@ mod losses;
 mod registers;
 mod resolution;
 mod retention;
+mod semi_sync;
 mod tpcc;
 mod transfers;
 mod upgrade;

@@ -259,6 +259,7 @@ async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person()
     listed(&mut c, &gid, None).await;
     for (end, decision, left) in [("2", "UNDO", 1), ("3", "KEEP", 9)] {
         let gid = abandoned(&mut second, end, &write).await;
+        crate::undo::twins::remove_marks(&mut second, "t").await;
         run(&mut c, &[&format!("UPDATE t SET v = 9 WHERE id = {b}")]).await;
         listed(&mut c, &gid, Some("somebody else has changed v since")).await;
         assert_eq!(

@@ -43,6 +43,12 @@ impl Victim {
         self.wait_for_its_end();
     }
 
+    /// The same server with more options, from its next start on.
+    pub fn with(mut self, options: &[&str]) -> Victim {
+        self.command.extend(options.iter().map(|o| o.to_string()));
+        self
+    }
+
     /// Kills it and starts it again. The quickstart ends it.
     #[allow(clippy::zombie_processes)]
     pub fn kill_and_start(&self) {

@@ -125,6 +125,7 @@ async fn meetings(account: Account<'_>) {
         let mut twins = Twins::new(account, &setup).await;
         twins.transaction(transaction).await;
         twins.later().await;
+        twins.unguard().await;
         match cause {
             None => {
                 twins.meanwhile(others).await;
@@ -155,6 +156,7 @@ async fn any_later_change_is_in_the_way_where_a_trigger_computes_columns() {
         twins
             .transaction(&["SET @shardwright_relative = 1", "UPDATE t SET a = a + 2"])
             .await;
+        twins.unguard().await;
         twins.kept.query_drop(other).await.unwrap();
         is_blocked(&mut twins, "somebody else has changed").await;
         // A change of structure that has to wait takes away nothing that the undo needs.

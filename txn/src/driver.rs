@@ -1,12 +1,14 @@
 //! Recovery on real servers: a task that looks for prepared branches without a proxy, asks their home, and
 //! ends them as it says. Every proxy runs one; nothing depends on there being only one.
 
+use crate::orphans::{self, OwnCommits, SUSPECT_AFTER};
 use crate::recovery::{Decision, Recovery};
 use crate::undo::finish::FinishedBranches;
 use crate::undo::recovery::{self, ProvisionalBranches};
 use crate::{Gid, TransactionConfig, Xid};
 use catalog::{Catalog, ShardId};
 use meta_client::MetaService;
+use peers::Peers;
 use shard::{Answers, ConnClass, ServerConn, ShardDirectory, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -45,6 +47,8 @@ pub struct RecoveryBoard {
     blocked: AtomicU64,
     /// Branches whose images are not needed any more.
     pub finished: FinishedBranches,
+    /// Transactions whose branches wait for this proxy.
+    pub own: Arc<OwnCommits>,
 }
 
 impl RecoveryBoard {
@@ -93,6 +97,8 @@ pub struct Recovering {
     pub config: TransactionConfig,
     /// Where others look.
     pub board: Arc<RecoveryBoard>,
+    /// Who may be committing what is found.
+    pub peers: Peers,
 }
 
 /// One connection a shard, which stays until it fails.
@@ -109,13 +115,15 @@ impl Recovering {
     async fn recover(&self) {
         let (began, mut recovery, mut conns) =
             (Instant::now(), Recovery::default(), Conns::default());
-        let mut forgot = Instant::now();
+        let (mut forgot, mut looks_twice) = (Instant::now(), false);
         loop {
             let asked = self.board.asked.notified();
             let interval = match self.board.is_hurried() {
-                true => LOOK_AGAIN.min(self.config.recovery_interval()),
-                false => self.config.recovery_interval(),
+                true => LOOK_AGAIN,
+                false if looks_twice => SUSPECT_AFTER,
+                false => Duration::MAX,
             };
+            let interval = interval.min(self.config.recovery_interval());
             let _ = tokio::time::timeout(interval, asked).await;
             let catalog = self.meta.watch().borrow().clone();
             let forgets = forgot.elapsed() > FORGET_EVERY.min(self.config.decisions_kept());
@@ -126,6 +134,9 @@ impl Recovering {
             let all_listed = self
                 .search(&catalog, &mut conns, &mut recovery, began)
                 .await;
+            // Under load every search finds some, and nearly all are over at the second look.
+            looks_twice = !looks_twice && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
+            self.hurry_orphans(&recovery, began.elapsed()).await;
             self.end_due(&catalog, &mut conns, &recovery, began.elapsed())
                 .await;
             conns.1.end_round().await;
@@ -143,6 +154,15 @@ impl Recovering {
                 self.forget(&catalog, &mut conns, &in_doubt, clocks).await;
                 forgot = Instant::now();
             }
+        }
+    }
+
+    async fn hurry_orphans(&self, recovery: &Recovery, now: Duration) {
+        let due = recovery.due(now, self.config.recovery_patience());
+        let suspects = recovery.due(now, SUSPECT_AFTER).into_keys();
+        let suspects = suspects.filter(|gid| !due.contains_key(gid)).collect();
+        for gid in orphans::among(&self.peers, suspects).await {
+            self.board.hurry(gid);
         }
     }
 

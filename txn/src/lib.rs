@@ -18,6 +18,7 @@ pub mod driver;
 pub mod gate;
 mod gid;
 mod mode;
+pub mod orphans;
 pub mod recovery;
 pub mod resolve;
 pub mod undo;

@@ -44,6 +44,12 @@ impl Recovery {
         out
     }
 
+    /// True if a branch has been prepared for less than `age`.
+    pub fn has_newer(&self, now: Duration, age: Duration) -> bool {
+        let mut since = self.seen.values();
+        since.any(|since| now.saturating_sub(*since) < age)
+    }
+
     /// The same without some branches.
     pub fn without(&self, is_left_out: impl Fn(&Xid) -> bool) -> Recovery {
         let mut seen = self.seen.clone();

@@ -4,7 +4,7 @@
 //! triggers that copy what changes: the row before, the row after, in the order in which it happened. They do
 //! so only while the connection has the variable `@shardwright_gid`; so whatever the statement was, an
 //! upsert, a LOAD DATA, a DELETE with a subquery, its exact effect is there, with the values that NOW() and
-//! UUID() had.
+//! UUID() had. The same triggers keep other writers away from rows that may be undone yet.
 //!
 //! Most of it is text and decisions: [`UndoTable`] writes the definitions, [`Compensation`] says what to
 //! run next and reads the answers; [`setup`] and [`driver`] do the I/O.
@@ -15,6 +15,8 @@ mod compensation;
 pub mod driver;
 mod entry;
 pub mod finish;
+mod guard;
+pub mod marks;
 mod name;
 pub mod needed;
 mod obstacle;

@@ -1,4 +1,4 @@
-//! Holding up commits over several shards, for a snapshot of all of them.
+//! Commits over several shards: whose they are, and holding them up for a snapshot of all shards.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -17,4 +17,11 @@ pub struct HoldCommits {
 pub struct ReleaseCommits {
     /// Who held them.
     pub holder: u64,
+}
+
+/// Asks which of some transactions a proxy is committing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitsAsked {
+    /// Their names, as clients see them.
+    pub gids: Vec<String>,
 }

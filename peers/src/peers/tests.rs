@@ -107,6 +107,7 @@ impl Answering for Fake {
             PeerCall::Slow(_) => PeerAnswer::Slow(Vec::new()),
             PeerCall::Load(_) => PeerAnswer::Load(Vec::new()),
             PeerCall::Partitions(_) => PeerAnswer::Partitions(Vec::new()),
+            PeerCall::Commits(_) => PeerAnswer::Commits(Vec::new()),
             PeerCall::Log(_) => PeerAnswer::Log(Ok(String::new())),
         };
         Box::pin(async move { answer })
@@ -229,7 +230,7 @@ async fn everybody_answers_the_asking_proxy_first_and_the_silent_are_named() {
     let answers: Vec<_> = asked.heard.iter().map(|h| &h.answer).collect();
     assert!(answers[0].is_ok() && answers[1].is_ok(), "{answers:?}");
     assert_eq!(answers[2], &Err(Silent::NoPort("9".into())));
-    let unreachable = matches!(answers[3], Err(Silent::Unreachable { .. }));
+    let unreachable = matches!(answers[3], Err(Silent::Closed(_)));
     assert!(unreachable, "{answers:?}");
     assert_eq!(answers[4], &Err(Silent::Late(400)));
 }

@@ -45,7 +45,10 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), Stop> {
         return Ok(());
     }
     let done = match gid.filter(|_| branches.iter().any(Branch::can_prepare)) {
-        Some(gid) => Box::pin(atomic::run(s, gid, &mut branches)).await,
+        Some(gid) => {
+            let _own = s.worker.shared.recovery.own.begin(gid);
+            Box::pin(atomic::run(s, gid, &mut branches)).await
+        }
         None => best_effort::run(s, &mut branches).await,
     };
     s.branches.next = None;

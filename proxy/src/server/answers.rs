@@ -35,6 +35,9 @@ impl Answering for Answers {
                 (PeerCall::Epoch(asked), Some(s)) => PeerAnswer::Epoch(s.behind(asked).await),
                 (PeerCall::Contenders(_), Some(s)) => PeerAnswer::Contenders(s.contenders().await),
                 (PeerCall::GiveWay(one), Some(s)) => PeerAnswer::GiveWay(s.give_way(one).await),
+                (PeerCall::Commits(asked), Some(s)) => {
+                    PeerAnswer::Commits(s.recovery.own.answer(asked))
+                }
                 (PeerCall::HoldCommits(h), Some(s)) => {
                     let time = h.time.min(s.transactions.snapshot_time());
                     PeerAnswer::HoldCommits(s.commits.hold(h.holder, time).await)
@@ -57,6 +60,7 @@ impl Answering for Answers {
                 (PeerCall::Epoch(_), None) => PeerAnswer::Epoch(Behind::default()),
                 (PeerCall::Contenders(_), None) => PeerAnswer::Contenders(Vec::new()),
                 (PeerCall::GiveWay(_), None) => PeerAnswer::GiveWay(false),
+                (PeerCall::Commits(_), None) => PeerAnswer::Commits(Vec::new()),
                 (PeerCall::HoldCommits(_), None) => PeerAnswer::HoldCommits(true),
                 (PeerCall::ReleaseCommits(_), None) => PeerAnswer::ReleaseCommits(()),
                 (PeerCall::Digests(_), None) => PeerAnswer::Digests(Default::default()),

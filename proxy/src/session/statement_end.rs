@@ -20,10 +20,14 @@ impl Session {
     /// keeps are given back, and an error becomes an ERR packet.
     pub(crate) async fn end_statement(
         &mut self,
-        done: Result<Outcome, Stop>,
+        mut done: Result<Outcome, Stop>,
     ) -> Result<Next, Stop> {
         if let Some(gid) = self.branches.transaction.gid() {
             self.client.transactions.last_gid = Some(gid);
+        }
+        if super::guarded::has_stopped(&mut done) {
+            self.branches.rollback_all().await;
+            self.worker.shared.recovery.finished.sweep_soon();
         }
         let done = self.branches.settle(done).await;
         self.client.release |= self.branches.lost_locks;

@@ -1,9 +1,10 @@
 //! What differs between the modes in the table of anomalies of docs/transactions.md: between the commit of
-//! another shard and that of home, mode `compensating` holds no locks there.
+//! another shard and that of home, mode `compensating` stops writers there, and no readers.
 
-use super::{MODES, cluster, refused_commit, two_sessions};
+use super::{MODES, behind, cluster, refused_commit, two_sessions};
 use crate::cluster::error_of;
 use crate::objects::run;
+use crate::undo::twins::remove_marks;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -66,8 +67,14 @@ async fn a_prepared_branch_allows_no_dirty_write() {
     assert_eq!(values(&mut b).await, [0, 0]);
 }
 
+/// A write in the moment in which the guard is switched off.
+async fn dirty_write(c: &mut Conn, sql: &str) {
+    remove_marks(&mut behind(c, 1).await, "t").await;
+    run(c, &[sql]).await;
+}
+
 #[tokio::test]
-async fn what_the_undo_makes_of_a_dirty_write() {
+async fn without_the_guard_updates_are_lost() {
     for (aborted, other, left) in [
         // As if the aborted one had never run.
         ("v + 5", "v + 2", 2),
@@ -78,7 +85,7 @@ async fn what_the_undo_makes_of_a_dirty_write() {
         let [mut a, mut b] = two_sessions("compensating").await;
         change(&mut a, aborted).await;
         let write = format!("UPDATE t SET v = {other} WHERE id = 2");
-        let (error, _) = refused_commit(&mut a, run(&mut b, &[&write])).await;
+        let (error, _) = refused_commit(&mut a, dirty_write(&mut b, &write)).await;
         assert_eq!(error.0, 1213, "{error:?}");
         assert_eq!(values(&mut b).await, [0, left], "{aborted}, then {other}");
     }
@@ -102,8 +109,8 @@ async fn counters_come_to(is_wanted: impl Fn(u64, u64) -> bool) {
 async fn a_dirty_write_of_another_value_leaves_a_part_for_a_person() {
     let [mut a, mut b] = two_sessions("compensating").await;
     change(&mut a, "5").await;
-    let write = ["UPDATE t SET v = v + 2 WHERE id = 2"];
-    let ((code, text), gid) = refused_commit(&mut a, run(&mut b, &write)).await;
+    let write = dirty_write(&mut b, "UPDATE t SET v = v + 2 WHERE id = 2");
+    let ((code, text), gid) = refused_commit(&mut a, write).await;
     assert!(
         code == 1180 && text.contains("has changed v since"),
         "{text}"

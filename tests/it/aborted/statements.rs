@@ -3,7 +3,7 @@
 use super::{behind, refused_commit, two_sessions};
 use crate::cluster::error_of;
 use crate::objects::run;
-use crate::undo::twins::contents;
+use crate::undo::twins::{contents, remove_marks};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -169,7 +169,11 @@ async fn a_trigger_of_a_single_table_is_made_again_and_an_undo_leaves_other_colu
         run(&mut other, &["DROP TRIGGER counts", trigger]).await;
     }
     run(&mut c, &change).await;
-    let (_, gid) = super::refused_commit(&mut c, run(&mut other, &["UPDATE g SET w = 7"])).await;
+    let unguarded = async {
+        remove_marks(&mut super::behind(&mut other, 1).await, "g").await;
+        run(&mut other, &["UPDATE g SET w = 7"]).await;
+    };
+    let (_, gid) = super::refused_commit(&mut c, unguarded).await;
     run(&mut c, &[&format!("RESOLVE TRANSACTION '{gid}' UNDO")]).await;
     crate::atomic::comes_to(&mut other, "SELECT v FROM g", 0).await;
     assert_eq!(row(&mut other).await, Some((0, 7, 0)));

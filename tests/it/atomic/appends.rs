@@ -96,13 +96,8 @@ async fn client(port: u16, number: u64) -> Vec<Txn> {
     history
 }
 
-/// Takes out of lists and reads what transactions appended that did not commit; how many reads had some.
-/// In the lists that may only be the values of branches that wait for a person.
-fn without_aborted(history: &mut [Txn], lists: &mut Lists, blocked: &[String]) -> usize {
-    let blocked: BTreeSet<u64> = blocked.iter().filter_map(|v| list(v).pop()).collect();
-    for list in lists.values_mut() {
-        list.retain(|v| !blocked.contains(v));
-    }
+/// Takes out of reads what transactions appended that did not commit; how many had some.
+fn without_aborted(history: &mut [Txn], lists: &Lists) -> usize {
     let unacknowledged = history.iter().filter(|t| t.end != End::Committed);
     let aborted = unacknowledged
         .flat_map(|t| &t.ops)
@@ -137,17 +132,14 @@ async fn append(mut bed: Bed) {
         });
         history.extend(bed.run(Trap { text, after, act }, clients).await.concat());
     }
-    let (rows, blocked) = bed.rows_and_blocked("lists").await;
-    let mut lists: Lists = rows.into_iter().map(|(k, v)| (k, list(&v))).collect();
+    let rows = bed.rows("lists").await;
+    let lists: Lists = rows.into_iter().map(|(k, v)| (k, list(&v))).collect();
     let committed = history.iter().filter(|t| t.end == End::Committed).count();
     assert!(committed > 20, "{committed} of {}", history.len());
     let as_it_was = edn::text(&history, &lists);
     if bed.mode == "compensating" {
-        let reads = without_aborted(&mut history, &mut lists, &blocked);
-        println!(
-            "aborted reads (G1a): {reads}; blocked appends: {}",
-            blocked.len()
-        );
+        let reads = without_aborted(&mut history, &lists);
+        println!("aborted reads (G1a): {reads}");
     }
     let found = anomalies(&history, &lists);
     let file = edn::export(
@@ -171,18 +163,18 @@ async fn committed_transactions_have_an_order_without_xa() {
 }
 
 #[test]
-fn an_aborted_value_may_stay_only_where_its_branch_is_blocked() {
-    let found = |blocked: &[String]| {
+fn an_aborted_value_may_be_read_and_not_stay() {
+    let found = |left: Vec<u64>| {
         let txn = |op, end| Txn { ops: vec![op], end };
         let mut history = [
             txn(Op::Append(1, 7), End::Aborted),
+            txn(Op::Read(1, vec![7]), End::Committed),
             txn(Op::Append(1, 8), End::Committed),
-            txn(Op::Read(1, vec![7, 8]), End::Committed),
         ];
-        let mut lists = Lists::from([(1, vec![7, 8])]);
-        without_aborted(&mut history, &mut lists, blocked);
+        let lists = Lists::from([(1, left)]);
+        without_aborted(&mut history, &lists);
         anomalies(&history, &lists).join("\n")
     };
-    assert_eq!(found(&["7,".to_string()]), "");
-    assert!(found(&[]).contains("was refused, and is there"));
+    assert_eq!(found(vec![8]), "");
+    assert_ne!(found(vec![7, 8]), "");
 }

@@ -217,32 +217,16 @@ impl Bed {
         }
     }
 
-    /// Of all shards: the rows `(k, v)` of a table, and the values of `v` that blocked branches have written.
-    pub async fn rows_and_blocked(&mut self, table: &str) -> (Vec<(u32, String)>, Vec<String>) {
-        self.settled_or_blocked().await;
-        let (mut rows, mut blocked) = (Vec::new(), Vec::new());
+    /// The rows `(k, v)` of a table on all shards, once no branch waits.
+    pub async fn rows(&mut self, table: &str) -> Vec<(u32, String)> {
+        self.wait_for_branches("TRUE").await;
+        let mut rows = Vec::new();
         for shard in &mut self.behind {
             // Waits for connections that are being rolled back.
-            let all = format!("SELECT k, v FROM bank.{table}");
-            shard.query_drop(format!("{all} FOR UPDATE")).await.unwrap();
-            let images = format!(
-                "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_COMMENT LIKE '% bank.{table}'"
-            );
-            let images: Option<String> = shard.query_first(images).await.unwrap();
-            // A blocked branch is tried again, and may be undone between two reads.
-            let begin = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
-            shard.query_drop(begin).await.unwrap();
+            let all = format!("SELECT k, v FROM bank.{table} FOR UPDATE");
             rows.extend(shard.query::<(u32, String), _>(all).await.unwrap());
-            if let Some(images) = images {
-                let sql = format!(
-                    "SELECT v FROM shardwright_sys.{images} JOIN shardwright_sys.provisional \
-                     ON gid = undo_gid WHERE undo_op = 'after'"
-                );
-                blocked.extend(shard.query::<String, _>(sql).await.unwrap());
-            }
-            shard.query_drop("COMMIT").await.unwrap();
         }
-        (rows, blocked)
+        rows
     }
 
     /// Servers that a trap has killed run again when this returns.

@@ -9,7 +9,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};
 use std::time::{Duration, Instant};
 
-async fn session(port: u16) -> Conn {
+pub(super) async fn session(port: u16) -> Conn {
     let mut c = connect(port).await;
     run(
         &mut c,
@@ -22,7 +22,7 @@ async fn session(port: u16) -> Conn {
     c
 }
 
-async fn has(c: &mut Conn, id: u32) -> bool {
+pub(super) async fn has(c: &mut Conn, id: u32) -> bool {
     let sql = format!("SELECT COUNT(*) FROM t WHERE id = {id}");
     c.query_first(sql).await.unwrap() == Some(1)
 }
@@ -118,6 +118,15 @@ async fn a_prepared_branch_waits_without_its_connection(port: u16, mariadb: bool
     assert_eq!(listed(&mut c).await, 0);
 }
 
+/// RENAME waits for an idle transaction that has only read the table: a switch must drain these first.
+async fn a_reader_keeps_a_table_from_being_renamed(port: u16) {
+    let (mut reader, mut c) = (session(port).await, session(port).await);
+    run(&mut reader, &["BEGIN", "SELECT * FROM t"]).await;
+    assert_eq!(error_of(&mut c, "RENAME TABLE t TO u").await.0, 1205);
+    run(&mut reader, &["COMMIT"]).await;
+    run(&mut c, &["RENAME TABLE t TO u, u TO t"]).await;
+}
+
 /// A COMMIT that read_only refuses leaves nothing. A locked account whose connection is killed does no more.
 async fn a_server_can_fence_a_writer(port: u16) {
     let mut c = session(port).await;
@@ -151,7 +160,7 @@ async fn a_server_can_fence_a_writer(port: u16) {
 }
 
 /// A locking read of a row that is not there blocks inserts of others under REPEATABLE READ alone: undo runs
-/// under READ COMMITTED, and triggers look nothing up.
+/// under READ COMMITTED, and triggers look for marks by inserting them.
 async fn absent_rows_are_locked_under_repeatable_read(port: u16) {
     let (mut reader, mut c) = (session(port).await, session(port).await);
     for (level, blocks) in [("REPEATABLE READ", true), ("READ COMMITTED", false)] {
@@ -200,6 +209,7 @@ pub async fn hold_on(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
     a_server_can_fence_a_writer(port).await;
     absent_rows_are_locked_under_repeatable_read(port).await;
     triggers_miss_cascades(port).await;
+    a_reader_keeps_a_table_from_being_renamed(port).await;
 
     // What was prepared or committed outlives a crash, and nothing else does.
     let (mut prepared, mut open) = (session(port).await, session(port).await);

@@ -98,9 +98,9 @@ async fn client(port: u16, keys: Vec<u32>, number: u64) -> Vec<Access> {
     history
 }
 
-/// What is wrong with the history of one register that began as 0. `blocked` is `Some` without XA: values of
-/// branches that wait for a person, which may have been replaced; and aborted values may have been read.
-fn violations(history: &[Access], last: u64, blocked: Option<&[u64]>) -> Vec<String> {
+/// What is wrong with the history of one register that began as 0. Without XA aborted values may have
+/// been read.
+fn violations(history: &[Access], last: u64, is_xa: bool) -> Vec<String> {
     let writes = history.iter().filter_map(|a| Some((a.value, a.write?)));
     let writes: BTreeMap<u64, (u64, End)> = writes.collect();
     let mut order = vec![last];
@@ -116,17 +116,14 @@ fn violations(history: &[Access], last: u64, blocked: Option<&[u64]>) -> Vec<Str
     let (mut found, mut placed) = (Vec::new(), Vec::new());
     for access in history {
         let place = order.iter().position(|v| *v == access.value);
-        let is_blocked = blocked.is_some_and(|b| b.contains(&access.value));
         let what = match (access.write.map(|(_, end)| end), place) {
             (Some(End::Committed) | None, Some(place)) => {
                 placed.push((place, access));
                 continue;
             }
             (Some(End::Committed), None) => "acknowledged and lost",
-            (Some(End::Aborted), Some(_)) if !is_blocked => "refused and there",
-            (None, None) if blocked.is_none() || !writes.contains_key(&access.value) => {
-                "aborted read"
-            }
+            (Some(End::Aborted), Some(_)) => "refused and there",
+            (None, None) if is_xa || !writes.contains_key(&access.value) => "aborted read",
             _ => continue,
         };
         found.push(format!("{what}: {access:?}"));
@@ -166,13 +163,10 @@ async fn replace_and_read(mut bed: Bed) {
             }
         }
     }
-    let (rows, blocked) = bed.rows_and_blocked("registers").await;
-    let blocked: Vec<u64> = blocked.iter().map(|v| v.parse().unwrap()).collect();
-    let blocked = (bed.mode == "compensating").then_some(&blocked[..]);
-    for (key, last) in rows {
+    for (key, last) in bed.rows("registers").await {
         let of_key: Vec<Access> = history.iter().copied().filter(|a| a.key == key).collect();
         assert!(of_key.len() > 100, "{}", of_key.len());
-        let found = violations(&of_key, last.parse().unwrap(), blocked);
+        let found = violations(&of_key, last.parse().unwrap(), bed.mode == "xa");
         assert!(found.is_empty(), "{}", found.join("\n"));
     }
     drop((stays, dies));
@@ -192,7 +186,7 @@ async fn registers_are_linearizable_but_for_aborted_values_without_xa() {
 #[test]
 fn planted_violations_are_found() {
     // A write of 1 over 0, and after its end a read.
-    let found = |end, read, last, blocked| {
+    let found = |end, read, last, is_xa| {
         let access = |value, write, began| Access {
             key: 1,
             value,
@@ -203,17 +197,16 @@ fn planted_violations_are_found() {
         violations(
             &[access(1, Some((0, end)), 0), access(read, None, 2)],
             last,
-            blocked,
+            is_xa,
         )
         .join("\n")
     };
-    assert_eq!(found(End::Committed, 1, 1, None), "");
-    assert_eq!(found(End::Unknown, 0, 1, None), "");
-    assert_eq!(found(End::Aborted, 1, 0, Some(&[])), "");
-    assert_eq!(found(End::Aborted, 1, 1, Some(&[1])), "");
-    assert!(found(End::Committed, 0, 1, None).contains("stale"));
-    assert!(found(End::Committed, 0, 0, None).contains("acknowledged and lost"));
-    assert!(found(End::Aborted, 1, 0, None).contains("aborted read"));
-    assert!(found(End::Aborted, 1, 1, Some(&[])).contains("refused and there"));
-    assert!(found(End::Committed, 1, 9, None).contains("do not follow"));
+    assert_eq!(found(End::Committed, 1, 1, true), "");
+    assert_eq!(found(End::Unknown, 0, 1, true), "");
+    assert_eq!(found(End::Aborted, 1, 0, false), "");
+    assert!(found(End::Committed, 0, 1, true).contains("stale"));
+    assert!(found(End::Committed, 0, 0, true).contains("acknowledged and lost"));
+    assert!(found(End::Aborted, 1, 0, true).contains("aborted read"));
+    assert!(found(End::Aborted, 1, 1, false).contains("refused and there"));
+    assert!(found(End::Committed, 1, 9, true).contains("do not follow"));
 }

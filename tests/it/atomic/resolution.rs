@@ -4,6 +4,7 @@
 use super::bed::{log_in, waiting};
 use super::losses::transaction;
 use super::{Act, Bed, SETTLED, Trap, rounds};
+use crate::admin::get;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 
@@ -76,5 +77,23 @@ async fn who_got_ok_reads_the_transaction_on_a_shard_whose_commit_was_lost() {
         assert!(bed.traps.sprung(SETTLED).await);
     }
     drop((c, proxy));
+    bed.cluster.stop();
+}
+
+/// With so much patience, a proxy ends a branch only because it knows that the branch's own is dead.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_dead_proxy_left_is_ended_without_patience() {
+    let mut bed = Bed::new("orphans", "xa").await;
+    let patient = bed.proxy_with("recovery_interval_ms = 20\nrecovery_patience_ms = 3600000\n");
+    for round in 0.. {
+        // The quickstart's own proxy, which looks once a second, may have been faster.
+        assert!(round < 8, "it waits for its patience to end");
+        let text = bed.steps()[round % 2];
+        kill_and_wait(&mut bed, text).await;
+        if !get(patient.admin, "/metrics").contains("recovered_branches 0") {
+            break;
+        }
+    }
+    drop(patient);
     bed.cluster.stop();
 }

@@ -87,6 +87,22 @@ async fn see(c: &mut Conn, sql: &str) -> String {
     seen.replace("_kept`", "_plain`")
 }
 
+/// The guard table of a table of the connection's database.
+pub async fn guard_table(shard: &mut Conn, table: &str) -> String {
+    let sql = format!(
+        "SELECT REPLACE(TABLE_NAME, 'undo_', 'shardwright_sys.guard_') FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_COMMENT LIKE CONCAT('% ', DATABASE(), '.{table}')"
+    );
+    shard.query_first(sql).await.unwrap().unwrap()
+}
+
+/// Switches the guard off for what is in doubt in a table just now.
+pub async fn remove_marks(shard: &mut Conn, table: &str) {
+    let guard = guard_table(shard, table).await;
+    let sql = format!("DELETE FROM {guard} WHERE gid IS NOT NULL");
+    shard.query_drop(sql).await.unwrap();
+}
+
 /// Tries again as proxies do: other tests use the same server, and nothing waits there beyond a second.
 async fn until_ready(mut attempt: impl AsyncFnMut() -> Kept) {
     let mut kept = attempt().await;
@@ -192,6 +208,13 @@ impl<'a> Twins<'a> {
         assert_eq!(kept, plain, "triggers change nothing");
     }
 
+    /// Lets others past the guard, as where rows change by foreign keys.
+    pub async fn unguard(&mut self) {
+        for t in self.tables.iter() {
+            remove_marks(&mut self.kept, &t.table().table).await;
+        }
+    }
+
     /// Runs what others write after the transaction.
     pub async fn meanwhile(&mut self, writes: &[&str]) {
         for sql in writes {
@@ -221,7 +244,11 @@ impl<'a> Twins<'a> {
         self.is_as_if_never().await;
         assert_eq!(self.undo().await, Undone::Settled, "once");
         for t in self.tables.iter() {
-            let left = format!("SELECT COUNT(*) FROM {}", t.name());
+            let left = format!(
+                "SELECT (SELECT COUNT(*) FROM {}) + (SELECT COUNT(gid) FROM {})",
+                t.name(),
+                t.guard_name()
+            );
             assert_eq!(self.kept.query_first(left).await.unwrap(), Some(0));
         }
     }

@@ -58,6 +58,17 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     }
 }
 
+/// The first `chars` characters of the column in a row, as bytes that are the same where a key takes two values
+/// for the same, whatever the session's time zone is.
+pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
+    let value = format!("{row}.{}", quote_name(&column.name));
+    match base(column) {
+        "timestamp" => format!("CAST(UNIX_TIMESTAMP({value}) AS BINARY)"),
+        _ if column.collation.is_empty() => format!("LEFT(CAST({value} AS BINARY), {chars})"),
+        _ => format!("WEIGHT_STRING(RTRIM(LEFT({value}, {chars})))"),
+    }
+}
+
 /// The column's value without what a transaction added: `now` - (`after` - `before`). `None` if the type does
 /// not allow it exactly.
 pub(super) fn without_change(column: &Column, rows: [&str; 3]) -> Option<String> {

@@ -7,6 +7,7 @@
 //! and where neither helps nothing at all is changed.
 
 use super::entry::{Change, Entry, Fate, Restore, Standing};
+use super::marks::NO_SUCH_TABLE;
 use super::name::PROVISIONAL;
 use super::statements::{list, span};
 use super::table::{UndoTable, forget, literal};
@@ -99,7 +100,9 @@ enum At {
     /// So many inserted rows are to be deleted, if nobody else's refer to them.
     Referred(usize),
     Mark,
+    /// The images of this table go, then its marks.
     Forget(usize),
+    Unmark(usize),
     Ready,
     Commit,
     /// What is in the way, and in which table.
@@ -160,6 +163,10 @@ impl Compensation {
         let at = std::mem::replace(&mut self.at, At::Begin);
         match (at, answer) {
             (At::RollBack(outcome), _) => UndoStep::End(outcome),
+            (At::Unmark(i), UndoAnswer::Done) => self.forget(i + 1),
+            (At::Unmark(i), UndoAnswer::Refused { code, .. }) if code == NO_SUCH_TABLE => {
+                self.forget(i + 1)
+            }
             (at, UndoAnswer::Refused { code, message }) => self.refused(&at, code, message),
             (At::Begin, UndoAnswer::Done) => {
                 let gid = literal(&self.gid);
@@ -194,7 +201,10 @@ impl Compensation {
                 self.give_up(Undone::Blocked { table, key, cause })
             }
             (At::Mark, UndoAnswer::Done) => self.forget(0),
-            (At::Forget(i), UndoAnswer::Done) => self.forget(i + 1),
+            (At::Forget(i), UndoAnswer::Done) => {
+                let sql = self.tables[i].unmark(&self.gid);
+                self.run(At::Unmark(i), sql)
+            }
             (At::Ready, UndoAnswer::Done) => self.run(At::Commit, "COMMIT".into()),
             (At::Commit, UndoAnswer::Done) => UndoStep::End(Undone::Complete {
                 changes: self.changes,

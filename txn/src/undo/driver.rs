@@ -1,5 +1,6 @@
 //! Undoes and forgets on a shard, over a connection of the management account.
 
+use super::marks::{self, NO_SUCH_TABLE, UNDONE};
 use super::name::{PROVISIONAL, undo_table};
 use super::setup::{self, Imaged, undo_tables};
 use super::table::{forget, literal};
@@ -13,8 +14,6 @@ use std::rc::Rc;
 const DECISIONS: &str = "shardwright_sys.branch";
 /// How long a statement waits for the transactions that use its table. All who come later wait with it.
 const TABLE_WAIT_S: u32 = 1;
-/// ER_NO_SUCH_TABLE.
-const NO_SUCH_TABLE: u16 = 1146;
 /// Longest text about what is in the way of an undo, in characters.
 const OBSTACLE_CHARS_MAX: usize = 500;
 
@@ -79,11 +78,16 @@ pub async fn undo(
     tables: Rc<[UndoTable]>,
     others: Others,
 ) -> Result<Undone, ShardError> {
+    // Writers that wait at the guard give way; else a queue of them could keep the rows from it for ever.
+    marks::give_word(conn, UNDONE, (&[gid], &[])).await?;
     let (mut attempt, step) = Compensation::begin(gid, tables, others);
-    match go_on(conn, &mut attempt, step).await? {
-        Some(outcome) => Ok(outcome),
-        None => commit(conn, &mut attempt).await,
-    }
+    let outcome = match go_on(conn, &mut attempt, step).await? {
+        Some(outcome) => outcome,
+        None => commit(conn, &mut attempt).await?,
+    };
+    // What is done is done; a connection that fails here takes the word with it.
+    let _ = marks::give_word(conn, UNDONE, (&[], &[gid])).await;
+    Ok(outcome)
 }
 
 /// A transaction that is undone but for the COMMIT: while nobody knows whether it stays, nobody else can
@@ -169,6 +173,7 @@ impl Undoing {
         if is_decided(&mut self.conn, &gid).await? || self.changed_since(&gid).await?.is_some() {
             return Ok(None);
         }
+        marks::give_word(&mut self.conn, UNDONE, (&[gid], &[])).await?;
         let (mut attempt, step) = Compensation::begin(gid, self.tables.clone(), Others::Stay);
         let ended = go_on(&mut self.conn, &mut attempt, step).await?;
         let conn = self.conn;
@@ -226,6 +231,7 @@ pub async fn forget_images<'t>(
 /// would find a part of them.
 pub(crate) async fn keep_changes(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
     let images = undo_tables(conn).await?;
+    marks::remove_with_word(conn, &images, &[gid]).await?;
     conn.run("START TRANSACTION").await?;
     let mut done = async || -> Result<(), ShardError> {
         let gid_text = literal(&gid);

@@ -1,22 +1,34 @@
-//! Forgets the images of transactions that have committed, for many at once.
+//! What follows a commit without XA: the shards get word of it at once, for writers that wait at the guard,
+//! and a little later forget its marks and images, for many transactions together.
 
 use super::driver::{self, connect};
-use super::needed;
+use super::name::undo_table;
+use super::{marks, needed};
 use crate::Gid;
 use catalog::{ShardId, TableName};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use meta_client::MetaService;
-use shard::{ServerConn, ShardDirectory, ShardError};
+use shard::{Login, ServerConn, ShardDirectory, ShardError};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::sync::Notify;
 
-/// How often it is done. Until then rows of the transaction cannot be taken for those of one in doubt: home
-/// has decided.
-const EVERY: Duration = Duration::from_millis(100);
-/// How often images without a provisional branch are looked for (their transaction was on one shard alone,
-/// and its proxy died before it forgot them), and tables that need none any more.
+/// Between two times that a shard gets word, so that under load one statement is for many transactions.
+const WORD_EVERY: Duration = Duration::from_millis(1);
+/// How often marks and images are forgotten.
+const FORGET_EVERY: Duration = Duration::from_millis(100);
+/// For how long word is kept up of a transaction whose marks a writer has locked. Then they are left to the
+/// sweep.
+const WORD_KEPT: Duration = Duration::from_secs(5);
+/// How often marks and images without a provisional branch are looked for (their transaction was on one shard
+/// alone, and its proxy died before it forgot them), and tables that need none any more.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
-/// How old such a transaction is.
+/// Between two sweeps that writers ask for.
+const SWEEP_AGAIN: Duration = Duration::from_millis(500);
+/// How old a transaction is whose images are swept.
 const ABANDONED: Duration = Duration::from_secs(600);
 /// Transactions of one statement.
 const AT_ONCE: usize = 200;
@@ -34,81 +46,221 @@ pub struct Finished {
     pub tables: Vec<TableName>,
 }
 
-/// What is to be forgotten on a shard.
+/// Transactions of one shard, and the tables that any of them changed.
 #[derive(Debug, Default)]
-struct OnShard {
+struct Batch {
     gids: Vec<[u8; 16]>,
     tables: BTreeSet<TableName>,
 }
 
+/// What sessions hand over for one shard. Each has its own, so that one that is frozen holds up no other.
+#[derive(Debug, Default)]
+struct Lane {
+    new: Mutex<Batch>,
+    has_work: Notify,
+}
+
 /// Branches whose images are not needed any more.
 #[derive(Debug, Default)]
-pub struct FinishedBranches(Mutex<BTreeMap<ShardId, OnShard>>);
+pub struct FinishedBranches {
+    lanes: Mutex<BTreeMap<ShardId, Arc<Lane>>>,
+    has_new_lane: Notify,
+    sweep_is_wanted: Notify,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 impl FinishedBranches {
     /// Adds one.
-    pub fn add(&self, branch: &Finished) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let shard = all.entry(branch.shard).or_default();
-        if shard.gids.len() < WAITING_MAX {
-            shard.gids.push(branch.gid.bytes());
-            for table in branch.tables.iter() {
-                if !shard.tables.contains(table) {
-                    shard.tables.insert(table.clone());
-                }
-            }
+    pub fn add(&self, branch: Finished) {
+        let mut lanes = locked(&self.lanes);
+        let lane = lanes.entry(branch.shard).or_insert_with(|| {
+            self.has_new_lane.notify_one();
+            Arc::default()
+        });
+        let mut new = locked(&lane.new);
+        if new.gids.len() < WAITING_MAX {
+            new.gids.push(branch.gid.bytes());
+            new.tables.extend(branch.tables);
+            lane.has_work.notify_one();
         }
     }
 
-    fn take(&self) -> BTreeMap<ShardId, OnShard> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    /// A writer has waited at the guard in vain: the mark may be one that nobody looks after.
+    pub fn sweep_soon(&self) {
+        self.sweep_is_wanted.notify_one();
     }
 
-    /// Forgets them, for as long as the proxy runs. What fails is left to recovery.
+    /// Runs for as long as the proxy does. What fails is left to recovery.
     pub async fn run(&self, shards: &ShardDirectory, meta: &dyn MetaService) {
-        let mut conns: BTreeMap<ShardId, ServerConn> = BTreeMap::new();
+        let (mut served, mut serving) = (BTreeSet::new(), FuturesUnordered::new());
+        let serve = async {
+            loop {
+                let lanes = locked(&self.lanes).clone();
+                for (shard, lane) in lanes.into_iter().filter(|(s, _)| served.insert(*s)) {
+                    let login = move || {
+                        let name = meta.watch().borrow().shard_name(shard).to_string();
+                        Some(shards.all().get(&name)?.strongest().clone())
+                    };
+                    serving.push(async move { Finisher::new(&lane, &login).run().await });
+                }
+                tokio::select! {
+                    () = self.has_new_lane.notified() => {}
+                    Some(()) = serving.next() => {}
+                }
+            }
+        };
+        tokio::join!(serve, self.sweep(shards));
+    }
+
+    async fn sweep(&self, shards: &ShardDirectory) {
         let mut swept = Instant::now();
         loop {
-            tokio::time::sleep(EVERY).await;
-            if swept.elapsed() > SWEEP_EVERY {
-                for handle in shards.all().values().filter(|h| !h.health.is_down()) {
-                    if let Err(error) = sweep(handle.strongest()).await {
-                        tracing::debug!(%error, "abandoned images stay");
-                    }
+            let until = SWEEP_EVERY.saturating_sub(swept.elapsed());
+            let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
+            let is_due = swept.elapsed() >= SWEEP_EVERY;
+            for handle in shards.all().values().filter(|h| !h.health.is_down()) {
+                if let Err(error) = sweep(handle.strongest(), is_due).await {
+                    tracing::debug!(%error, "abandoned marks and images stay");
                 }
+            }
+            if is_due {
                 swept = Instant::now();
             }
-            for (shard, branches) in self.take() {
-                let name = meta.watch().borrow().shard_name(shard).to_string();
-                let Some(handle) = shards.all().get(&name).cloned() else {
-                    continue;
-                };
-                let conn = match conns.remove(&shard).filter(|c| !c.dirty && !c.is_stale()) {
-                    Some(conn) => Ok(conn),
-                    None => connect(handle.strongest()).await,
-                };
-                let done = match conn {
-                    Ok(mut conn) => forget(&mut conn, &branches).await.map(|()| conn),
-                    Err(e) => Err(e),
-                };
-                match done {
-                    Ok(conn) => drop(conns.insert(shard, conn)),
-                    Err(error) => tracing::debug!(%error, "images are left to recovery"),
-                }
-            }
+            tokio::time::sleep(SWEEP_AGAIN).await;
         }
     }
 }
 
-async fn forget(conn: &mut ServerConn, branches: &OnShard) -> Result<(), ShardError> {
-    for gids in branches.gids.chunks(AT_ONCE) {
-        driver::forget_images(conn, gids, &branches.tables).await?;
-    }
-    Ok(())
+/// Finishes the branches of one shard. Word has a connection of its own: it must not wait while a large
+/// transaction is forgotten.
+struct Finisher<'a> {
+    lane: &'a Lane,
+    login: &'a dyn Fn() -> Option<Login>,
+    /// The shard has had word of these.
+    told: RefCell<Batch>,
+    has_told: Notify,
+    /// No word of these is needed any more.
+    over: RefCell<Vec<[u8; 16]>>,
 }
 
-async fn sweep(login: &shard::Login) -> Result<(), ShardError> {
+impl<'a> Finisher<'a> {
+    fn new(lane: &'a Lane, login: &'a dyn Fn() -> Option<Login>) -> Self {
+        Self {
+            lane,
+            login,
+            told: RefCell::default(),
+            has_told: Notify::new(),
+            over: RefCell::default(),
+        }
+    }
+
+    async fn run(&self) {
+        tokio::join!(self.give_word(), self.forget());
+    }
+
+    /// Does something over a connection that stays until it fails.
+    async fn over_conn<T>(
+        &self,
+        kept: &mut Option<ServerConn>,
+        work: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+    ) -> Option<T> {
+        let conn = match kept.take().filter(|c| !c.dirty && !c.is_stale()) {
+            Some(conn) => Ok(conn),
+            None => connect(&(self.login)()?).await,
+        };
+        let done = match conn {
+            Ok(conn) => work(kept.insert(conn)).await,
+            Err(e) => Err(e),
+        };
+        let failed = |error| tracing::debug!(%error, "finished branches are left to recovery");
+        done.map_err(failed).ok()
+    }
+
+    async fn give_word(&self) {
+        let mut conn = None;
+        loop {
+            self.lane.has_work.notified().await;
+            let (new, over) = (
+                std::mem::take(&mut *locked(&self.lane.new)),
+                self.over.take(),
+            );
+            let gids = (&new.gids[..], &over[..]);
+            let give = async |c: &mut ServerConn| marks::give_word(c, marks::STAYS, gids).await;
+            // The server may have closed an idle connection just then.
+            if self.over_conn(&mut conn, give).await.is_none() {
+                conn = None;
+                self.over_conn(&mut conn, give).await;
+            }
+            self.note_told(new);
+            tokio::time::sleep(WORD_EVERY).await;
+        }
+    }
+
+    fn note_told(&self, new: Batch) {
+        let mut told = self.told.borrow_mut();
+        if told.gids.len() >= WAITING_MAX {
+            self.over.borrow_mut().extend(new.gids);
+        } else if !new.gids.is_empty() {
+            told.gids.extend(new.gids);
+            told.tables.extend(new.tables);
+            self.has_told.notify_one();
+        }
+    }
+
+    async fn forget(&self) {
+        let (mut conn, mut marked) = (None, BTreeMap::<[u8; 16], Instant>::new());
+        let mut tables = BTreeSet::new();
+        loop {
+            if marked.is_empty() {
+                tables.clear();
+                self.has_told.notified().await;
+            }
+            tokio::time::sleep(FORGET_EVERY).await;
+            let (new, now) = (self.told.take(), Instant::now());
+            marked.extend(new.gids.iter().map(|gid| (*gid, now)));
+            tables.extend(new.tables.iter().map(undo_table));
+            let gids: Vec<[u8; 16]> = marked.keys().copied().collect();
+            let work = async |c: &mut ServerConn| forget(c, (&gids, &tables), &new).await;
+            let left = self.over_conn(&mut conn, work).await;
+            marked.retain(|gid, since| {
+                let has_marks = left.as_ref().is_none_or(|left| left.contains(gid));
+                has_marks && since.elapsed() < WORD_KEPT
+            });
+            let over = gids.into_iter().filter(|gid| !marked.contains_key(gid));
+            self.over.borrow_mut().extend(over);
+            self.lane.has_work.notify_one();
+        }
+    }
+}
+
+/// Takes away the marks of some transactions beside some undo tables, and the images of the `new` ones among
+/// them. Returns those that still have marks.
+async fn forget(
+    conn: &mut ServerConn,
+    (marked, tables): (&[[u8; 16]], &BTreeSet<String>),
+    new: &Batch,
+) -> Result<BTreeSet<[u8; 16]>, ShardError> {
+    let mut left = BTreeSet::new();
+    for gids in marked.chunks(AT_ONCE) {
+        for images in tables {
+            left.extend(marks::remove(conn, images, gids).await?);
+        }
+    }
+    for gids in new.gids.chunks(AT_ONCE) {
+        driver::forget_images(conn, gids, &new.tables).await?;
+    }
+    Ok(left)
+}
+
+async fn sweep(login: &Login, images_too: bool) -> Result<(), ShardError> {
     let mut conn = connect(login).await?;
+    marks::sweep(&mut conn).await?;
+    if !images_too {
+        return Ok(());
+    }
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
     driver::forget_abandoned(&mut conn, before.bytes()).await?;

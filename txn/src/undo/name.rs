@@ -18,6 +18,9 @@ pub(super) const UNDOING: &str = "@shardwright_undoing";
 /// Whose rights the triggers have: an account as which nobody can log in.
 pub(super) const DEFINER: &str = "`shardwright_undo`@`shardwright_undo`";
 
+/// What it may do with a guard table.
+pub(super) const ON_GUARD: &str = "SELECT, INSERT, UPDATE, DELETE";
+
 /// What names of undo tables and triggers begin with.
 const PREFIX: &str = "shardwright_undo_";
 
@@ -45,14 +48,21 @@ pub(super) fn undo_table(table: &TableName) -> String {
     format!("{SCHEMA}.undo_{:016x}", of_table(table))
 }
 
+/// The guard table that goes with an undo table.
+pub(super) fn guard_table(undo_table: &str) -> String {
+    undo_table.replacen(".undo_", ".guard_", 1)
+}
+
 pub(super) fn trigger(table: &TableName, event: &str) -> String {
     format!("{PREFIX}{event}_{:016x}", of_table(table))
 }
 
 /// Takes away from the triggers' account what it had because of a table.
-pub(super) fn revoke(table: &TableName) -> [String; 3] {
+pub(super) fn revoke(table: &TableName) -> [String; 4] {
     let changed = quote_qualified(&table.database, &table.table);
+    let guard = guard_table(&undo_table(table));
     [
+        format!("REVOKE {ON_GUARD} ON {guard} FROM {DEFINER}"),
         format!("REVOKE INSERT ON {} FROM {DEFINER}", undo_table(table)),
         format!("REVOKE SELECT, TRIGGER ON {changed} FROM {DEFINER}"),
         format!("REVOKE UPDATE ON {changed} FROM {DEFINER}"),

@@ -2,7 +2,7 @@
 //! begun by several proxies at once.
 
 use super::assigned::AROUND;
-use super::name::{PROVISIONAL, SCHEMA, of_table, revoke, trigger, undo_table};
+use super::name::{PROVISIONAL, SCHEMA, guard_table, of_table, revoke, trigger, undo_table};
 use super::{Cascade, NotUndoable, Surroundings, UndoTable, needed};
 use catalog::TableName;
 use shard::account::lock_name;
@@ -98,7 +98,9 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
     let there = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
     let wanted = undo.triggers();
     let fits = comment(conn, table).await? == Some(undo.comment());
-    if fits && there.len() == wanted.len() {
+    // An earlier version made triggers without a guard.
+    let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
+    if fits && wanted.iter().all(|(name, _)| is_current(name)) {
         return Ok(Kept::Ready);
     }
     if statement_based(conn).await? {
@@ -110,16 +112,20 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
     if !fits && let Some(why) = remove(conn, table).await? {
         return Ok(Kept::Busy(why));
     }
-    for sql in [undo.create()].iter().chain(&undo.grant()) {
-        conn.run(sql).await?;
+    let tables = undo.create_guard().into_iter().chain([undo.create()]);
+    for sql in tables.chain(undo.grant()) {
+        conn.run(&sql).await?;
     }
     for (name, sql) in wanted {
-        if fits && there.contains(&name) {
+        if fits && is_current(&name) {
             continue;
         }
-        // One of the name may belong to a table that had this one's name before.
-        let name = quote_qualified(&table.database, &name);
-        conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
+        // One of the name may belong to a table that had this one's name before. One of this table is
+        // replaced in one step: others rely on it.
+        if !there.iter().any(|t| t.name == name) {
+            let name = quote_qualified(&table.database, &name);
+            conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
+        }
         conn.run(&sql).await?;
     }
     Ok(Kept::Ready)
@@ -143,24 +149,29 @@ pub async fn keep_no_images(conn: &mut ServerConn, table: &TableName) -> Result<
 }
 
 /// Triggers go first: without them there are no more images. Says what is in the way if there are some that
-/// may be needed.
+/// may be needed; their rows stay guarded then.
 pub(super) async fn remove(
     conn: &mut ServerConn,
     table: &TableName,
 ) -> Result<Option<String>, ShardError> {
-    drop_triggers(conn, table, &EVENTS).await?;
+    let images = undo_table(table);
     if comment(conn, table).await?.is_none() {
         // An earlier version leaves them.
-        drop_triggers(conn, table, &AROUND).await?;
+        drop_triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
         return Ok(None);
     }
-    let images = undo_table(table);
     let sql = format!(
         "SELECT COUNT(*) FROM (SELECT 1 FROM {PROVISIONAL} AS p JOIN {images} AS k ON k.undo_gid = p.gid \
          LIMIT 1) AS needed"
     );
+    let in_doubt = || Ok(Some("a transaction that changed it is in doubt".into()));
     if conn.run(&sql).await?.number() != Some(0) {
-        return Ok(Some("a transaction that changed it is in doubt".into()));
+        return in_doubt();
+    }
+    drop_triggers(conn, table, &EVENTS).await?;
+    // That has waited for transactions that were open.
+    if conn.run(&sql).await?.number() != Some(0) {
+        return in_doubt();
     }
     // Only now: an undo needs them.
     drop_triggers(conn, table, &AROUND).await?;
@@ -170,7 +181,9 @@ pub(super) async fn remove(
             other => drop(other?),
         }
     }
-    conn.run(&format!("DROP TABLE IF EXISTS {images}")).await?;
+    let guard = guard_table(&images);
+    let sql = format!("DROP TABLE IF EXISTS {guard}, {images}");
+    conn.run(&sql).await?;
     Ok(None)
 }
 
@@ -179,8 +192,8 @@ async fn drop_triggers(
     table: &TableName,
     kinds: &[&str],
 ) -> Result<(), ShardError> {
-    for name in triggers(conn, table, kinds).await? {
-        let name = quote_qualified(&table.database, &name);
+    for trigger in triggers(conn, table, kinds).await? {
+        let name = quote_qualified(&table.database, &trigger.name);
         conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
     }
     Ok(())
@@ -212,24 +225,39 @@ async fn texts(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, Sha
     answer.text_rows().map_err(|e| conn.broken(e))
 }
 
+/// One of undo's triggers on a server.
+struct FoundTrigger {
+    name: String,
+    /// It does all that this version needs of it.
+    is_current: bool,
+}
+
 /// Undo's triggers of these kinds that a table has.
 async fn triggers(
     conn: &mut ServerConn,
     table: &TableName,
     kinds: &[&str],
-) -> Result<Vec<String>, ShardError> {
+) -> Result<Vec<FoundTrigger>, ShardError> {
     let names = kinds
         .iter()
         .map(|kind| format!("'{}'", trigger(table, kind)));
     let names: Vec<String> = names.collect();
     let sql = format!(
-        "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = {} \
+        "SELECT TRIGGER_NAME, ACTION_TIMING = 'BEFORE' OR LOCATE('{}', ACTION_STATEMENT) > 0 \
+         FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({})",
+        guard_table(&undo_table(table)),
         quote_string(&table.database, false),
         quote_string(&table.table, false),
         names.join(", ")
     );
-    Ok(texts(conn, &sql).await?.into_iter().flatten().collect())
+    let found = |row: Vec<String>| {
+        let [name, is_current] = <[String; 2]>::try_from(row).ok()?;
+        let is_current = is_current == "1";
+        Some(FoundTrigger { name, is_current })
+    };
+    let rows = texts(conn, &sql).await?;
+    Ok(rows.into_iter().filter_map(found).collect())
 }
 
 /// A table as the server has it, to be undone.

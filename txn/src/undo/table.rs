@@ -2,6 +2,7 @@
 
 use super::assigned::Assigned;
 use super::column;
+use super::guard::GuardedKey;
 use super::name;
 use super::obstacle::NotUndoable;
 use catalog::TableName;
@@ -45,6 +46,8 @@ pub struct UndoTable {
     pub(super) key: Vec<usize>,
     /// Places of columns that are in a unique key: an order of changes may matter.
     pub(super) unique: Vec<usize>,
+    /// Keys whose values get marks; the primary key is the first.
+    pub(super) guarded: Vec<GuardedKey>,
     /// What its triggers must refuse, as it could not be undone.
     pub(super) cascades: Vec<Cascade>,
     /// What the table's own triggers assign.
@@ -86,6 +89,7 @@ impl UndoTable {
             table: table.clone(),
             key,
             unique: unique.collect(),
+            guarded: GuardedKey::all(definition, primary),
             columns,
             cascades: around.cascades.clone(),
             assigned,

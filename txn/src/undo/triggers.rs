@@ -1,7 +1,7 @@
-//! The triggers that keep images.
+//! The triggers that keep images, and guard the rows of these.
 
 use super::column;
-use super::name::{self, DEFINER, GID, RELATIVE};
+use super::name::{self, DEFINER, GID, ON_GUARD, RELATIVE};
 use super::table::UndoTable;
 use errors::{ClientError, TransactionError};
 use sql::ident::{quote_name, quote_qualified, quote_string};
@@ -22,9 +22,11 @@ impl UndoTable {
         let keeping = EVENTS.map(|(event, images)| {
             let name = name::trigger(&self.table, event);
             let sql = format!(
-                "CREATE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW {}",
+                "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW \
+                 BEGIN {}{}; END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
+                self.guard(event),
                 self.keep(event, images)
             );
             (name, sql)
@@ -34,7 +36,7 @@ impl UndoTable {
     }
 
     /// Makes the account whose rights the triggers have, with those that they need.
-    pub fn grant(&self) -> [String; 3] {
+    pub fn grant(&self) -> [String; 4] {
         let table = quote_qualified(&self.table.database, &self.table.table);
         // To assign a column of NEW needs it.
         let update = if self.assigned.is_empty() {
@@ -45,6 +47,7 @@ impl UndoTable {
         [
             format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
             format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
+            format!("GRANT {ON_GUARD} ON {} TO {DEFINER}", self.guard_name()),
             format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
         ]
     }

@@ -73,7 +73,7 @@ async fn undo_on(s: &Session, gid: Gid, shard: ShardId) -> Result<Undone, String
 /// What was kept of a transaction that stays is not needed any more.
 pub(super) fn forget(s: &Session, gid: Gid, branches: &mut [Branch]) {
     for branch in branches.iter_mut().filter(|b| !b.kept.is_empty()) {
-        s.worker.shared.recovery.finished.add(&Finished {
+        s.worker.shared.recovery.finished.add(Finished {
             gid,
             shard: branch.shard,
             tables: std::mem::take(&mut branch.kept),

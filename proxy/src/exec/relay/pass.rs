@@ -4,6 +4,7 @@ use super::names::names;
 use super::options::{Part, RelayEnd, RelayOptions};
 use crate::session::client_io::ClientIo;
 use crate::session::err_packet;
+use crate::session::guarded;
 use errors::TransactionError;
 use std::task::{Context, Waker};
 use wire::caps::*;
@@ -117,6 +118,7 @@ fn pass_control(
             if shard::account::hide(&mut err) {
                 shard::account::show_client(&mut err, &io.user.name);
             }
+            guarded::reword(&mut err);
             if options.deadlock.as_ref().is_some_and(|d| d.get()) {
                 err = err_packet(&TransactionError::Deadlock.into());
             }

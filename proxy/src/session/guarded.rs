@@ -1,0 +1,34 @@
+//! A statement that the write guard has stopped (`txn::undo`). Its server has taken back the statement alone,
+//! and keeps the lock of the row, which the undo needs: so the whole transaction gives way.
+
+use super::outcome::Outcome;
+use super::stop::{Stop, err_packet};
+use errors::{ClientError, TransactionError};
+use wire::reply::ErrPacket;
+
+fn is(err: &ErrPacket, error: TransactionError) -> bool {
+    let error = ClientError::from(error);
+    err.code == error.code().number && err.message == error.to_string()
+}
+
+/// Turns what the guard says into what the client is told; other errors stay as they are.
+pub(crate) fn reword(err: &mut ErrPacket) {
+    if is(err, TransactionError::RowInDoubt) {
+        *err = err_packet(&TransactionError::GaveWayToUndo.into());
+    }
+}
+
+/// True if the guard has ended the statement. An error that the client has not got yet is reworded.
+pub(super) fn has_stopped(done: &mut Result<Outcome, Stop>) -> bool {
+    match done {
+        Ok(outcome) => outcome.error.as_deref().is_some_and(|err| {
+            // A shared connection passes it as it is, and has no transaction.
+            is(err, TransactionError::GaveWayToUndo) || is(err, TransactionError::RowInDoubt)
+        }),
+        Err(Stop::Server(err)) => {
+            reword(err);
+            is(err, TransactionError::GaveWayToUndo)
+        }
+        Err(_) => false,
+    }
+}

@@ -1,0 +1,222 @@
+//! The write guard of mode `compensating`: nobody changes a row whose last change may be undone yet.
+
+use super::{behind, cluster, refused_commit, two_sessions, veto};
+use crate::atomic::comes_to;
+use crate::cluster::{connect, error_of};
+use crate::objects::run;
+use crate::undo::twins::{contents, guard_table};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::time::Duration;
+
+const BOTH: [&str; 3] = [
+    "BEGIN",
+    "UPDATE t SET v = v + 5 WHERE id = 1",
+    "UPDATE t SET v = v + 5 WHERE id = 2",
+];
+/// Writers of the session's database that wait for word.
+const WAITING: &str = "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
+                       WHERE DB = DATABASE() AND STATE = 'User sleep'";
+
+async fn values(c: &mut Conn) -> Vec<i64> {
+    c.query("SELECT v FROM t ORDER BY id").await.unwrap()
+}
+
+/// Another session in the database of one.
+async fn beside(c: &mut Conn) -> Conn {
+    let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
+    let mut other = connect(cluster().port).await;
+    let mode = "SET shardwright_transaction_mode = compensating";
+    run(&mut other, &[&format!("USE {db}"), mode]).await;
+    other
+}
+
+#[tokio::test]
+async fn no_kind_of_write_gets_past() {
+    for write in [
+        "UPDATE t SET v = 7 WHERE id = 2",
+        "UPDATE t SET v = 5 WHERE id = 2",
+        "UPDATE IGNORE t SET v = v + 1 WHERE id = 2",
+        "UPDATE t SET id = 20 WHERE id = 2",
+        "UPDATE t SET v = 7 WHERE id = 2 OR id = 10",
+        "DELETE IGNORE FROM t WHERE id = 2",
+        "REPLACE INTO t VALUES (2, 7)",
+        "INSERT IGNORE INTO t VALUES (2, 7) ON DUPLICATE KEY UPDATE v = 7",
+        "INSERT INTO t VALUES (2, 5) ON DUPLICATE KEY UPDATE v = 5",
+    ] {
+        let [mut a, mut b] = two_sessions("compensating").await;
+        // Its snapshot is older than the mark.
+        run(&mut b, &["BEGIN", "INSERT INTO t VALUES (10, 0)"]).await;
+        assert_eq!(values(&mut b).await, [0, 0, 0]);
+        run(&mut a, &BOTH).await;
+        let (error, _) = refused_commit(&mut a, async {
+            let (code, text) = error_of(&mut b, write).await;
+            assert!(code == 1213 && text.contains("in doubt"), "{write}: {text}");
+        })
+        .await;
+        assert_eq!(error.0, 1213, "{write}: {error:?}");
+        // Nothing is left of either.
+        run(&mut b, &["COMMIT"]).await;
+        assert_eq!(values(&mut b).await, [0, 0], "{write}");
+    }
+}
+
+#[tokio::test]
+async fn a_writer_waits_and_goes_on_when_home_commits() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    let mut second = behind(&mut a, 1).await;
+    run(&mut a, &BOTH).await;
+    let (mut veto, _) = veto(&mut a).await;
+    let write = b.exec_drop("UPDATE t SET v = v * ? WHERE id = 2", (3,));
+    let (written, (), ()) = tokio::join!(write, run(&mut a, &["COMMIT"]), async {
+        comes_to(&mut second, WAITING, 1).await;
+        run(&mut veto, &["ROLLBACK"]).await;
+    });
+    written.unwrap();
+    assert_eq!((b.affected_rows(), b.get_warnings()), (1, 0));
+    assert_eq!(values(&mut b).await, [5, 15]);
+    let guard = guard_table(&mut second, "t").await;
+    comes_to(&mut second, &format!("SELECT COUNT(gid) FROM {guard}"), 0).await;
+}
+
+/// Each has the row for a second if nobody tells it; the undo waits for two.
+#[tokio::test]
+async fn a_queue_of_writers_does_not_keep_the_row_from_the_undo() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    let mut second = behind(&mut a, 1).await;
+    let mut writers = Vec::new();
+    for _ in 0..12 {
+        writers.push(beside(&mut a).await);
+    }
+    run(&mut a, &BOTH).await;
+    let writers = writers.into_iter().map(|mut c| {
+        tokio::spawn(async move {
+            while let Err(e) = c.query_drop("UPDATE t SET v = v + 1 WHERE id = 2").await {
+                assert!(e.to_string().contains("in doubt"), "{e}");
+            }
+        })
+    });
+    let writers: Vec<_> = writers.collect();
+    let (error, _) = refused_commit(&mut a, comes_to(&mut second, WAITING, 1)).await;
+    assert_eq!(error.0, 1213, "{error:?}");
+    for writer in writers {
+        writer.await.unwrap();
+    }
+    assert_eq!(values(&mut b).await, [0, 12]);
+}
+
+#[tokio::test]
+async fn writers_of_a_busy_row_get_no_error() {
+    let [mut a, _] = two_sessions("compensating").await;
+    let mut clients = Vec::new();
+    for n in 0..6 {
+        let mut c = beside(&mut a).await;
+        clients.push(tokio::spawn(async move {
+            for _ in 0..40 {
+                match n % 3 {
+                    0 => run(&mut c, &[BOTH[2]]).await,
+                    _ => run(&mut c, &[&BOTH[..], &["COMMIT"]].concat()).await,
+                }
+            }
+        }));
+    }
+    for client in clients {
+        client.await.unwrap();
+    }
+    assert_eq!(values(&mut a).await, [4 * 40 * 5, 6 * 40 * 5]);
+}
+
+#[tokio::test]
+async fn values_of_keys_that_an_undo_needs_back_are_taken_by_nobody() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    let table = "CREATE TABLE k (name VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY, n INT UNIQUE, \
+         note TEXT, at TIMESTAMP NULL UNIQUE, UNIQUE (note(3))) SHARD BY SINGLE ON s2";
+    let rows = "INSERT INTO k VALUES ('a', 1, 'one', '2026-01-01 12:00:00'), ('b', 2, NULL, NULL)";
+    run(&mut a, &["SET time_zone = '+00:00'", table, rows]).await;
+    let mut second = behind(&mut a, 1).await;
+    let before = contents(&mut second).await;
+    let changes = ["DELETE FROM k WHERE n = 1", "UPDATE k SET n = 3"];
+    run(&mut a, &[&BOTH[..2], &changes].concat()).await;
+    let mut writers = Vec::new();
+    for row in [
+        "('A ', NULL, NULL, NULL)",
+        "('c', 1, NULL, NULL)",
+        "('d', 2, NULL, NULL)",
+        "('e', NULL, 'ONE more', NULL)",
+        "('f', NULL, NULL, '2026-01-01 13:00:00')",
+    ] {
+        let mut c = beside(&mut b).await;
+        run(&mut c, &["SET time_zone = '+01:00'"]).await;
+        writers.push(async move {
+            let (_, text) = error_of(&mut c, &format!("INSERT INTO k VALUES {row}")).await;
+            assert!(text.contains("in doubt"), "{row}: {text}");
+        });
+    }
+    let (error, _) = refused_commit(&mut a, async {
+        let others = [
+            "INSERT INTO k VALUES ('g', 7, NULL, NULL)",
+            "DELETE FROM k WHERE n = 7",
+        ];
+        run(&mut b, &others).await;
+        for writer in Vec::from_iter(writers.into_iter().map(tokio::spawn)) {
+            writer.await.unwrap();
+        }
+    })
+    .await;
+    assert_eq!(error.0, 1213, "{error:?}");
+    assert_eq!(contents(&mut second).await, before);
+}
+
+#[tokio::test]
+async fn transactions_on_other_rows_do_not_meet_at_the_guard() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    for c in [&mut a, &mut b] {
+        run(c, &["SET innodb_lock_wait_timeout = 0"]).await;
+    }
+    // The second row fails when the first has been at the guard.
+    run(&mut b, &["BEGIN"]).await;
+    let twice = "INSERT INTO t VALUES (20, 1), (20, 1)";
+    assert_eq!(error_of(&mut b, twice).await.0, 1062);
+    run(&mut b, &["INSERT INTO t VALUES (10, 1)"]).await;
+    run(&mut a, &[&BOTH[..], &["COMMIT", BOTH[2]]].concat()).await;
+    run(&mut b, &["COMMIT"]).await;
+    assert_eq!(values(&mut a).await, [5, 10, 1]);
+}
+
+/// A transaction that changed one shard alone, whose proxy died right after its COMMIT.
+#[tokio::test]
+async fn a_mark_that_nobody_looks_after_goes_when_it_is_met() {
+    let [mut a, _] = two_sessions("compensating").await;
+    let gid = "SET @shardwright_gid = X'0000000000ff00000001000000000001'";
+    run(&mut behind(&mut a, 1).await, &[gid, BOTH[2]]).await;
+    for _ in 0..10 {
+        if a.query_drop(BOTH[2]).await.is_ok() {
+            return assert_eq!(values(&mut a).await, [0, 10]);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    panic!("the mark stays");
+}
+
+#[tokio::test]
+async fn triggers_of_a_version_without_a_guard_are_replaced() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    let mut second = behind(&mut a, 1).await;
+    let guard = guard_table(&mut second, "t").await;
+    let end = guard.rsplit('_').next().unwrap();
+    for event in ["insert", "update", "delete"] {
+        let head = format!("CREATE OR REPLACE TRIGGER shardwright_undo_{event}_{end}");
+        let sql = format!("{head} AFTER {event} ON t FOR EACH ROW BEGIN END");
+        run(&mut second, &[&sql]).await;
+    }
+    run(&mut second, &[&format!("DROP TABLE {guard}")]).await;
+    // With another catalog the proxy looks again.
+    run(
+        &mut a,
+        &[&["CREATE TABLE other (id INT)"], &BOTH[..]].concat(),
+    )
+    .await;
+    let write = async { assert_eq!(error_of(&mut b, BOTH[2]).await.0, 1213) };
+    assert_eq!(refused_commit(&mut a, write).await.0.0, 1213);
+    assert_eq!(values(&mut b).await, [0, 0]);
+}

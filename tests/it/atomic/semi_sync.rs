@@ -1,0 +1,69 @@
+//! What MariaDB does with a COMMIT that waits for a replica: the reason why neither KILL nor a crash is ever
+//! taken for "rolled back", and home is asked instead.
+
+use super::facts::{has, session};
+use super::{SETTLED, comes_to};
+use crate::cluster::{Cluster, connect, try_connect};
+use crate::failures::Victim;
+use crate::objects::run;
+use mysql_async::prelude::Queryable;
+use std::time::{Duration, Instant};
+
+const WAITING: &str =
+    "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%'";
+
+/// Inserts a row whose COMMIT is in the binary log, and waits for ever; the number of its connection.
+async fn unacknowledged(port: u16, id: u32) -> u32 {
+    let (mut c, mut writer) = (session(port).await, session(port).await);
+    let lossless = "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, \
+        GLOBAL rpl_semi_sync_master_timeout = 3600000, GLOBAL rpl_semi_sync_master_enabled = 1";
+    run(&mut c, &[lossless]).await;
+    let thread = writer.id();
+    tokio::spawn(async move {
+        writer
+            .query_drop(format!("INSERT INTO t VALUES ({id})"))
+            .await
+    });
+    comes_to(&mut c, WAITING, 1).await;
+    assert!(!has(&mut c, id).await);
+    thread
+}
+
+async fn is_there_after_a_crash(cluster: &Cluster, id: u32, options: &[&str]) -> bool {
+    let port = cluster.shard_port;
+    unacknowledged(port, id).await;
+    Victim::of(cluster, "s1").with(options).kill_and_start();
+    let until = Instant::now() + 2 * SETTLED;
+    while let Err(e) = try_connect(port, "root", "").await {
+        assert!(Instant::now() < until, "the server does not come back: {e}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    has(&mut session(port).await, id).await
+}
+
+#[tokio::test]
+async fn a_commit_that_no_replica_has_acknowledged_may_stay() {
+    let cluster = Cluster::start("semi-sync", 1, &[]);
+    let mut c = connect(cluster.shard_port).await;
+    let table = "CREATE TABLE t (id INT PRIMARY KEY)";
+    let durable = "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1";
+    run(
+        &mut c,
+        &["CREATE DATABASE facts", "USE facts", table, durable],
+    )
+    .await;
+    // As a server comes, others see a row before a replica has it, and after ten seconds nobody waits.
+    let defaults = "SELECT @@rpl_semi_sync_master_wait_point, @@rpl_semi_sync_master_timeout";
+    let defaults: Option<(String, u32)> = c.query_first(defaults).await.unwrap();
+    assert_eq!(defaults, Some(("AFTER_COMMIT".into(), 10_000)));
+
+    let thread = unacknowledged(cluster.shard_port, 1).await;
+    run(&mut c, &[&format!("KILL {thread}")]).await;
+    comes_to(&mut c, "SELECT COUNT(*) FROM t", 1).await;
+
+    assert!(is_there_after_a_crash(&cluster, 2, &[]).await);
+    run(&mut connect(cluster.shard_port).await, &[durable]).await;
+    let as_replica = ["--init-rpl-role=SLAVE", "--rpl-semi-sync-slave-enabled=1"];
+    assert!(!is_there_after_a_crash(&cluster, 3, &as_replica).await);
+    cluster.stop();
+}

@@ -1,0 +1,128 @@
+//! The write guard: nobody changes a row whose last change may be undone yet (decision 31).
+//!
+//! A table with images has a *guard table* too. A transaction beside its home leaves a *mark* there for each
+//! row and unique value that it changes. Every other writer meets these in its triggers, with the row's lock
+//! in hand, and waits for word that the transaction stays. That word is a named lock, since nothing else can
+//! be read there that is neither a snapshot nor in somebody's way.
+
+use super::name::{self, GID, UNDOING};
+use super::table::{UndoTable, literal};
+use super::{column, marks};
+use catalog::definition::{Column, TableDefinition, UniqueKey};
+use errors::{ClientError, TransactionError};
+use sql::ident::quote_string;
+
+/// How long a writer waits for word of a transaction, a millisecond at a time. It has the row's lock
+/// meanwhile, so this is short, as against waits for a lock.
+const WAIT_MS: u32 = 1_000;
+/// Rows without a transaction, spread evenly. A statement that fails can leave InnoDB with a lock on the gap
+/// where its mark was: these keep gaps narrow.
+const POSTS: u16 = 1_024;
+/// Characters of a value that count for its mark. Longer ones that begin alike share one.
+const CHARS_MAX: u32 = 3_072;
+
+/// A key of which no two rows have the same value: its columns, and how much of each is in it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct GuardedKey(Vec<(Column, u32)>);
+
+impl GuardedKey {
+    /// The primary key, then the unique keys whose values can pass from one row to another. Keys of
+    /// expressions are left to the undo's own check.
+    pub(super) fn all(definition: &TableDefinition, primary: &UniqueKey) -> Vec<GuardedKey> {
+        let of_key = |key: &UniqueKey| {
+            let whole = key.columns.iter().map(|c| Some((c.as_str(), CHARS_MAX)));
+            let prefixes = key.partial.iter().map(|part| {
+                let (name, chars) = part.strip_suffix(')')?.rsplit_once('(')?;
+                Some((name, chars.parse().ok()?))
+            });
+            let parts = whole.chain(prefixes).map(|part| {
+                let (name, chars) = part?;
+                Some((definition.column(name)?.clone(), chars))
+            });
+            parts.collect::<Option<_>>().map(GuardedKey)
+        };
+        let passes = |key: &&UniqueKey| !primary.columns.iter().all(|c| key.has(c));
+        let others = definition.unique_keys.iter().filter(passes);
+        let keys = [primary].into_iter().chain(others);
+        keys.filter_map(of_key).collect()
+    }
+
+    /// The mark of its value in `row`, `OLD` or `NEW`; NULL if a part is. `n` tells the keys apart.
+    fn mark(&self, n: usize, row: &str) -> String {
+        let parts = self.0.iter();
+        let parts = parts.map(|(c, chars)| format!(", x'00', {}", column::in_key(c, row, *chars)));
+        let parts: String = parts.collect();
+        format!("LEFT(UNHEX(SHA2(CONCAT(x'{n:02x}'{parts}), 256)), 16)")
+    }
+
+    /// A condition: an update leaves it as it is.
+    fn stays(&self) -> String {
+        let same = self.0.iter().map(|(c, _)| column::same(c, "OLD", "NEW"));
+        same.collect::<Vec<_>>().join(" AND ")
+    }
+}
+
+impl UndoTable {
+    /// Its guard table, as statements write it.
+    pub fn guard_name(&self) -> String {
+        name::guard_table(&self.name())
+    }
+
+    /// Makes its guard table, unless that is there.
+    pub(super) fn create_guard(&self) -> [String; 2] {
+        let (guard, step) = (self.guard_name(), u16::MAX / POSTS + 1);
+        let posts = (0..POSTS).map(|n| format!("(x'{:04x}')", n * step));
+        let posts = posts.collect::<Vec<_>>().join(", ");
+        [
+            format!(
+                "CREATE TABLE IF NOT EXISTS {guard} (mark BINARY(16) NOT NULL PRIMARY KEY, \
+                 gid BINARY(16) NULL, KEY gid (gid)) ENGINE=InnoDB"
+            ),
+            format!("INSERT IGNORE INTO {guard} (mark) VALUES {posts}"),
+        ]
+    }
+
+    /// Takes a transaction's marks away, as a part of its undo.
+    pub(super) fn unmark(&self, gid: &[u8; 16]) -> String {
+        let (guard, gid) = (self.guard_name(), literal(gid));
+        format!("DELETE g FROM {guard} AS g FORCE INDEX (gid) WHERE g.gid = {gid}")
+    }
+
+    /// What the trigger of an event does for the guard.
+    pub(super) fn guard(&self, event: &str) -> String {
+        let of_key = |(n, key): (usize, &GuardedKey)| {
+            let [old, new] = ["OLD", "NEW"].map(|row| self.meet(&key.mark(n, row)));
+            let stays = key.stays();
+            match event {
+                "insert" => new,
+                "delete" => old,
+                _ if n == 0 => format!("{old}IF NOT ({stays}) THEN {new}END IF; "),
+                _ => format!("IF NOT ({stays}) THEN {old}{new}END IF; "),
+            }
+        };
+        let all: String = self.guarded.iter().enumerate().map(of_key).collect();
+        format!("IF {UNDOING} IS NULL THEN {all}END IF; ")
+    }
+
+    /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
+    /// read would see an old snapshot, and one that locks would lock a gap.
+    fn meet(&self, mark: &str) -> String {
+        let guard = self.guard_name();
+        let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
+        let error = ClientError::from(TransactionError::RowInDoubt);
+        let (code, text) = (error.code(), quote_string(&error.to_string(), false));
+        format!(
+            "BEGIN DECLARE this BINARY(16) DEFAULT {mark}; DECLARE holder BINARY(16); \
+             DECLARE CONTINUE HANDLER FOR 1062 BEGIN DECLARE waited_ms INT DEFAULT 0; \
+             SELECT gid INTO holder FROM {guard} WHERE mark = this FOR UPDATE; \
+             IF NOT (holder <=> {GID}) THEN WHILE IS_FREE_LOCK({stays}) DO \
+             IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
+             SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
+             SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; \
+             UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END; \
+             IF this IS NOT NULL THEN INSERT INTO {guard} VALUES (this, {GID}); \
+             IF {GID} IS NULL THEN DELETE FROM {guard} WHERE mark = this; END IF; END IF; END; ",
+            code.sqlstate, code.number
+        )
+    }
+}
