@@ -58,8 +58,8 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     }
 }
 
-/// The first `chars` characters of the column in a row, as bytes that are the same where a key takes two values
-/// for the same, whatever the session's time zone is.
+/// The first `chars` characters of the column in a row, as bytes that are the same where a key takes two
+/// values for the same, whatever the session's time zone is.
 pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
     let value = format!("{row}.{}", quote_name(&column.name));
     match base(column) {
