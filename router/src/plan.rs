@@ -109,6 +109,8 @@ pub struct Planned {
     pub plan: Plan,
     /// What it asks of its session and connection.
     pub traits: Traits,
+    /// Ids that it gives itself, where their values tell what [`Traits::gives_id`] leaves open.
+    pub given_ids: insert::GivenIds,
     /// What it asks of its user.
     pub privileges: RequiredPrivileges,
     /// Tables of the catalog that it names.
@@ -176,9 +178,13 @@ impl Planned {
             Plan::Local(local) if is_of_proxies(local) => RequiredPrivileges::default(),
             _ => privileges,
         };
+        let is_for_ids_alone =
+            traits.gives_id && !traits.stored_code && !Traits::of(text, tokens).last_insert_id;
+        let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, &names));
         Self {
             plan,
             traits,
+            given_ids: given_ids.unwrap_or_default(),
             privileges,
             tables: names.tables.iter().map(|t| t.name.clone()).collect(),
             is_cacheable: matches!(

@@ -318,3 +318,37 @@ async fn rows_of_a_query_come_back_with_their_ids() {
     let stored = "SELECT id, k * 2, CONCAT(at) FROM n WHERE id >= LAST_INSERT_ID() ORDER BY id";
     assert_eq!(returned, c.query(stored).await.unwrap());
 }
+
+/// Of a single table, whose server makes the ids. Only where the values leave it open is the server asked.
+#[tokio::test]
+async fn ids_that_are_given_leave_last_insert_id() {
+    let (mut c, _) = database().await;
+    let table = "CREATE TABLE s (id INT AUTO_INCREMENT PRIMARY KEY, v INT)";
+    let first = "INSERT INTO s (v) VALUES (0)";
+    let hide =
+        "CREATE TEMPORARY TABLE s (id INT, v INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 77";
+    for (sql, last) in [
+        (table, 0),
+        (first, 1),
+        ("INSERT INTO s VALUES (10, 0)", 1),
+        ("INSERT INTO s VALUES (00, 0)", 11),
+        ("INSERT INTO s VALUES (20, 0), (21, 0)", 11),
+        ("INSERT INTO s VALUES (30, 0), (0, 0)", 31),
+        ("INSERT INTO s VALUES (40, LAST_INSERT_ID(7))", 7),
+        ("REPLACE INTO s SET id = 50", 7),
+        (hide, 7),
+        ("INSERT INTO s VALUES (10, 0)", 77),
+        ("DROP TEMPORARY TABLE s", 77),
+    ] {
+        c.query_drop(sql).await.unwrap();
+        let said = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
+        assert_eq!(said, Some(last), "{sql}");
+    }
+    for (id, last) in [(Some(60), 77), (None, 61), (Some(70), 61), (Some(0), 71)] {
+        c.exec_drop("INSERT INTO s VALUES (?, 0)", (id,))
+            .await
+            .unwrap();
+        let said = c.query_first("SELECT LAST_INSERT_ID()").await.unwrap();
+        assert_eq!(said, Some(last), "{id:?}");
+    }
+}

@@ -75,6 +75,10 @@ pub(crate) async fn run_request(
     let loads = traits.loads && traits.reads_user_variables;
     let writes = std::mem::take(&mut traits.writes_user_variables) || loads;
     let assigned = writes && !traits.stored_code;
+    let keeps_id = traits.gives_id && leaves_last_insert_id(s, &request, run);
+    if keeps_id {
+        (traits.gives_id, traits.last_insert_id) = (false, false);
+    }
     if let Some(pin) = pin {
         // Pinned before the answer, or the connection would be given back with it.
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
@@ -88,14 +92,15 @@ pub(crate) async fn run_request(
     };
     match run.bound.filter(|_| run.wants_cursor()) {
         None => {
-            let (outcome, end) = exchange(s, shard, &request, traits, options).await?;
+            let (mut outcome, end) = exchange(s, shard, &request, traits, options).await?;
+            outcome.insert_id = outcome.insert_id.filter(|_| !keeps_id);
             if outcome.error.is_none() {
                 run.plan
                     .eligibility
                     .ran_alone(end.micros, end.bytes, end.warnings);
             }
             if assigned {
-                take_assigned(s, shard, run).await?;
+                Box::pin(take_assigned(s, shard, run)).await?;
             }
             Ok(outcome)
         }
@@ -119,6 +124,15 @@ pub(crate) async fn run_request(
             Ok(outcome)
         }
     }
+}
+
+/// True if the values of an INSERT show that the server makes no id, which spares a trip to ask it.
+fn leaves_last_insert_id(s: &Session, request: &Request, run: Run<'_>) -> bool {
+    // A temporary table may stand for the one that was planned with; a bulk has other rows than the first.
+    let is_as_planned = s.branches.iter().all(|b| b.pins.is_empty());
+    let is_one = !matches!(request, Request::Bulk(_)) && !run.wants_cursor();
+    let args = run.route_context(s).args;
+    is_as_planned && is_one && run.plan.given_ids.leave_last_insert_id(&args)
 }
 
 /// A client that did not offer to send files is never asked for one.

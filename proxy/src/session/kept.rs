@@ -29,9 +29,18 @@ impl Branches {
                 matches!(name, Some(BranchName::Kept(_)))
             }
         };
-        if !kept {
-            return Ok(Rc::default());
+        match kept {
+            // Boxed: other writes must not carry what a login to the shard needs.
+            true => Box::pin(self.have_images_kept(worker, shard)).await,
+            false => Ok(Rc::default()),
         }
+    }
+
+    async fn have_images_kept(
+        &mut self,
+        worker: &Worker,
+        shard: ShardId,
+    ) -> Result<Rc<[TableName]>, Stop> {
         let name = || worker.catalog().shard_name(shard).to_string();
         if self.may_change.others {
             return Err(TransactionError::StoredCodeApart { shard: name() }.into());

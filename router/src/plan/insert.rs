@@ -22,6 +22,7 @@ use sql::lexer::Token;
 use std::sync::Arc;
 
 pub(super) use duplicate::check_on_duplicate;
+pub use gives_id::GivenIds;
 pub(super) use gives_id::gives_id;
 pub(super) use of_query::columns_of_query;
 pub use route::{InsertRoute, RowId, RowIds};

@@ -129,17 +129,19 @@ async fn writers_of_a_busy_row_get_no_error() {
 #[tokio::test]
 async fn values_of_keys_that_an_undo_needs_back_are_taken_by_nobody() {
     let [mut a, mut b] = two_sessions("compensating").await;
-    let table = "CREATE TABLE k (name VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY, n INT UNIQUE, \
+    let table = "CREATE TABLE k (name VARCHAR(9) COLLATE utf8mb4_unicode_ci PRIMARY KEY, n INT UNIQUE, \
          note TEXT, at TIMESTAMP NULL UNIQUE, UNIQUE (note(3))) SHARD BY SINGLE ON s2";
-    let rows = "INSERT INTO k VALUES ('a', 1, 'one', '2026-01-01 12:00:00'), ('b', 2, NULL, NULL)";
+    let rows = "INSERT INTO k VALUES ('a', 1, 'one', '2026-01-01 12:00:00'), ('b', 2, NULL, 0)";
     run(&mut a, &["SET time_zone = '+00:00'", table, rows]).await;
     let mut second = behind(&mut a, 1).await;
     let before = contents(&mut second).await;
-    let changes = ["DELETE FROM k WHERE n = 1", "UPDATE k SET n = 3"];
+    let changes = ["DELETE FROM k WHERE n = 1", "UPDATE k SET n = 3, at = NULL"];
     run(&mut a, &[&BOTH[..2], &changes].concat()).await;
     let mut writers = Vec::new();
     for row in [
         "('A ', NULL, NULL, NULL)",
+        "('a\u{a0}', NULL, NULL, NULL)",
+        "('h', NULL, NULL, 0)",
         "('c', 1, NULL, NULL)",
         "('d', 2, NULL, NULL)",
         "('e', NULL, 'ONE more', NULL)",
@@ -183,6 +185,34 @@ async fn transactions_on_other_rows_do_not_meet_at_the_guard() {
     assert_eq!(values(&mut a).await, [5, 10, 1]);
 }
 
+#[tokio::test]
+async fn without_a_fault_nobody_notices_the_guard() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    let mut second = behind(&mut a, 1).await;
+    let marks = format!(
+        "SELECT COUNT(gid) FROM {}",
+        guard_table(&mut second, "t").await
+    );
+    let transfer = [&BOTH[..], &["COMMIT"]].concat();
+    comes_to(&mut second, &marks, 0).await;
+    run(&mut b, &["LOCK TABLES t WRITE", BOTH[2], "UNLOCK TABLES"]).await;
+
+    // The mark goes after the writer's snapshot.
+    run(&mut b, &["SET innodb_snapshot_isolation = ON"]).await;
+    run(&mut a, &transfer).await;
+    run(&mut b, &["BEGIN", "SELECT v FROM t WHERE id = 2"]).await;
+    comes_to(&mut second, &marks, 0).await;
+    run(&mut b, &[BOTH[2], "COMMIT", BOTH[2]]).await;
+    let sessions: Vec<mysql_async::Row> = b.query("SHOW PROXY SESSIONS").await.unwrap();
+    assert!(!format!("{sessions:?}").contains("stored"), "{sessions:?}");
+
+    // It comes back long after its transaction.
+    run(&mut a, &[&transfer[..], &["BEGIN", BOTH[2]]].concat()).await;
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    tokio::join!(run(&mut b, &BOTH[2..]), run(&mut a, &["ROLLBACK"]));
+    assert_eq!(values(&mut a).await, [10, 30]);
+}
+
 /// A transaction that changed one shard alone, whose proxy died right after its COMMIT.
 #[tokio::test]
 async fn a_mark_that_nobody_looks_after_goes_when_it_is_met() {
@@ -209,7 +239,9 @@ async fn triggers_of_a_version_without_a_guard_are_replaced() {
         let sql = format!("{head} AFTER {event} ON t FOR EACH ROW BEGIN END");
         run(&mut second, &[&sql]).await;
     }
-    run(&mut second, &[&format!("DROP TABLE {guard}")]).await;
+    for kind in ["TABLE", "PROCEDURE"] {
+        run(&mut second, &[&format!("DROP {kind} {guard}")]).await;
+    }
     // With another catalog the proxy looks again.
     run(
         &mut a,

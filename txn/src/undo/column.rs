@@ -63,9 +63,21 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
 pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
     let value = format!("{row}.{}", quote_name(&column.name));
     match base(column) {
-        "timestamp" => format!("CAST(UNIX_TIMESTAMP({value}) AS BINARY)"),
+        // That of a zero date is NULL.
+        "timestamp" => {
+            format!(
+                "CAST(IF({value} IS NULL, NULL, COALESCE(UNIX_TIMESTAMP({value}), 0)) AS BINARY)"
+            )
+        }
+        // Its own text has six digits.
+        "float" => format!("CAST(CAST({value} AS DOUBLE) AS BINARY)"),
         _ if column.collation.is_empty() => format!("LEFT(CAST({value} AS BINARY), {chars})"),
-        _ => format!("WEIGHT_STRING(RTRIM(LEFT({value}, {chars})))"),
+        _ if column.collation.contains("nopad") => format!("WEIGHT_STRING(LEFT({value}, {chars}))"),
+        // Other characters may weigh as much as a space.
+        _ => format!(
+            "TRIM(TRAILING WEIGHT_STRING(CONCAT(LEFT({value}, 0), ' ')) \
+             FROM WEIGHT_STRING(RTRIM(LEFT({value}, {chars}))))"
+        ),
     }
 }
 

@@ -20,9 +20,8 @@ use tokio::sync::Notify;
 const WORD_EVERY: Duration = Duration::from_millis(1);
 /// How often marks and images are forgotten.
 const FORGET_EVERY: Duration = Duration::from_millis(100);
-/// For how long word is kept up of a transaction whose marks a writer has locked. Then they are left to the
-/// sweep.
-const WORD_KEPT: Duration = Duration::from_secs(5);
+/// For how long a shard may fail before the marks there are left to the sweep.
+const FAILING_MAX: Duration = Duration::from_secs(5);
 /// How often marks and images without a provisional branch are looked for (their transaction was on one shard
 /// alone, and its proxy died before it forgot them), and tables that need none any more.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
@@ -211,25 +210,28 @@ impl<'a> Finisher<'a> {
     }
 
     async fn forget(&self) {
-        let (mut conn, mut marked) = (None, BTreeMap::<[u8; 16], Instant>::new());
-        let mut tables = BTreeSet::new();
+        // A writer that has taken a mark over can bring it back by a ROLLBACK, however late.
+        let (mut marked, mut tables) = (BTreeSet::new(), BTreeSet::new());
+        let (mut conn, mut worked) = (None, Instant::now());
         loop {
             if marked.is_empty() {
                 tables.clear();
                 self.has_told.notified().await;
+                worked = Instant::now();
             }
             tokio::time::sleep(FORGET_EVERY).await;
-            let (new, now) = (self.told.take(), Instant::now());
-            marked.extend(new.gids.iter().map(|gid| (*gid, now)));
+            let new = self.told.take();
+            marked.extend(&new.gids);
             tables.extend(new.tables.iter().map(undo_table));
-            let gids: Vec<[u8; 16]> = marked.keys().copied().collect();
+            let gids: Vec<[u8; 16]> = marked.iter().copied().collect();
             let work = async |c: &mut ServerConn| forget(c, (&gids, &tables), &new).await;
-            let left = self.over_conn(&mut conn, work).await;
-            marked.retain(|gid, since| {
-                let has_marks = left.as_ref().is_none_or(|left| left.contains(gid));
-                has_marks && since.elapsed() < WORD_KEPT
-            });
-            let over = gids.into_iter().filter(|gid| !marked.contains_key(gid));
+            if let Some(left) = self.over_conn(&mut conn, work).await {
+                (marked, worked) = (left, Instant::now());
+            }
+            if worked.elapsed() > FAILING_MAX || marked.len() > WAITING_MAX {
+                marked.clear();
+            }
+            let over = gids.into_iter().filter(|gid| !marked.contains(gid));
             self.over.borrow_mut().extend(over);
             self.lane.has_work.notify_one();
         }

@@ -5,7 +5,7 @@
 //! in hand, and waits for word that the transaction stays. That word is a named lock, since nothing else can
 //! be read there that is neither a snapshot nor in somebody's way.
 
-use super::name::{self, GID, UNDOING};
+use super::name::{self, DEFINER, GID, UNDOING};
 use super::table::{UndoTable, literal};
 use super::{column, marks};
 use catalog::definition::{Column, TableDefinition, UniqueKey};
@@ -50,9 +50,10 @@ impl GuardedKey {
     /// The mark of its value in `row`, `OLD` or `NEW`; NULL if a part is. `n` tells the keys apart.
     fn mark(&self, n: usize, row: &str) -> String {
         let parts = self.0.iter();
-        let parts = parts.map(|(c, chars)| format!(", x'00', {}", column::in_key(c, row, *chars)));
+        let parts =
+            parts.map(|(c, chars)| format!(", ',', HEX({})", column::in_key(c, row, *chars)));
         let parts: String = parts.collect();
-        format!("LEFT(UNHEX(SHA2(CONCAT(x'{n:02x}'{parts}), 256)), 16)")
+        format!("LEFT(UNHEX(SHA2(CONCAT('{n}'{parts}), 256)), 16)")
     }
 
     /// A condition: an update leaves it as it is.
@@ -90,8 +91,10 @@ impl UndoTable {
 
     /// What the trigger of an event does for the guard.
     pub(super) fn guard(&self, event: &str) -> String {
+        let guard = self.guard_name();
         let of_key = |(n, key): (usize, &GuardedKey)| {
-            let [old, new] = ["OLD", "NEW"].map(|row| self.meet(&key.mark(n, row)));
+            let [old, new] =
+                ["OLD", "NEW"].map(|row| format!("CALL {guard}({}); ", key.mark(n, row)));
             let stays = key.stays();
             match event {
                 "insert" => new,
@@ -104,24 +107,43 @@ impl UndoTable {
         format!("IF {UNDOING} IS NULL THEN {all}END IF; ")
     }
 
+    /// Makes the procedure that its triggers call with a mark, which has the guard table's name. With its text
+    /// in each trigger, LOCK TABLES takes that table thrice, and MariaDB then refuses to write it (1442).
+    pub(super) fn create_meeting(&self, has_snapshot_isolation: bool) -> String {
+        // Marks change after a writer's snapshot although its row does not, which must be no error (1020).
+        let body = match has_snapshot_isolation {
+            true => format!(
+                "IF @@innodb_snapshot_isolation THEN {}ELSE {}END IF; ",
+                self.meet("SET STATEMENT innodb_snapshot_isolation = OFF FOR "),
+                self.meet("")
+            ),
+            false => self.meet(""),
+        };
+        format!(
+            "CREATE DEFINER={DEFINER} PROCEDURE IF NOT EXISTS {}(this BINARY(16)) \
+             IF this IS NOT NULL THEN {body}END IF",
+            self.guard_name()
+        )
+    }
+
     /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
-    /// read would see an old snapshot, and one that locks would lock a gap.
-    fn meet(&self, mark: &str) -> String {
+    /// read would see an old snapshot, and one that locks would lock a gap. `head` precedes statements.
+    fn meet(&self, head: &str) -> String {
         let guard = self.guard_name();
         let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
         let error = ClientError::from(TransactionError::RowInDoubt);
         let (code, text) = (error.code(), quote_string(&error.to_string(), false));
         format!(
-            "BEGIN DECLARE this BINARY(16) DEFAULT {mark}; DECLARE holder BINARY(16); \
-             DECLARE CONTINUE HANDLER FOR 1062 BEGIN DECLARE waited_ms INT DEFAULT 0; \
-             SELECT gid INTO holder FROM {guard} WHERE mark = this FOR UPDATE; \
+            "BEGIN DECLARE CONTINUE HANDLER FOR 1062 BEGIN \
+             DECLARE holder BINARY(16); DECLARE waited_ms INT DEFAULT 0; \
+             {head}SELECT gid INTO holder FROM {guard} WHERE mark = this FOR UPDATE; \
              IF NOT (holder <=> {GID}) THEN WHILE IS_FREE_LOCK({stays}) DO \
              IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
              SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
              SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; \
-             UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END; \
-             IF this IS NOT NULL THEN INSERT INTO {guard} VALUES (this, {GID}); \
-             IF {GID} IS NULL THEN DELETE FROM {guard} WHERE mark = this; END IF; END IF; END; ",
+             {head}UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END; \
+             {head}INSERT INTO {guard} VALUES (this, {GID}); \
+             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; END IF; END; ",
             code.sqlstate, code.number
         )
     }

@@ -14,6 +14,7 @@ pub(super) const STAYS: &str = "stays";
 pub(super) const UNDONE: &str = "undone";
 /// ER_NO_SUCH_TABLE: the guard table went with its table, or an earlier version made none.
 pub(super) const NO_SUCH_TABLE: u16 = 1146;
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
 /// Marks that one statement takes away, and transactions that one sweep finds in a table.
 const AT_ONCE: u64 = 1_000;
 /// Writers that wait have noticed word by then.
@@ -33,7 +34,8 @@ pub(super) async fn give_word(
     let name = |gid| word(what, &literal(gid));
     let given = of.iter().map(|gid| format!("GET_LOCK({}, 0)", name(gid)));
     let ended = no_more.iter().map(|g| format!("RELEASE_LOCK({})", name(g)));
-    let all: Vec<String> = given.chain(ended).collect();
+    // With nothing to say, the connection is kept alive.
+    let all: Vec<String> = given.chain(ended).chain(["0".into()]).collect();
     for calls in all.chunks(AT_ONCE as usize) {
         conn.run(&format!("DO {}", calls.join(", "))).await?;
     }
@@ -47,9 +49,9 @@ pub(super) async fn remove(
     images: &str,
     gids: &[[u8; 16]],
 ) -> Result<Vec<[u8; 16]>, ShardError> {
-    let (guard, gids) = (guard_table(images), gids.iter().map(literal));
-    let gids = gids.collect::<Vec<_>>().join(", ");
-    let theirs = format!("{guard} FORCE INDEX (gid) WHERE gid IN ({gids})");
+    let (guard, list) = (guard_table(images), gids.iter().map(literal));
+    let list = list.collect::<Vec<_>>().join(", ");
+    let theirs = format!("{guard} FORCE INDEX (gid) WHERE gid IN ({list})");
     let delete = format!(
         "DELETE g FROM (SELECT mark FROM {theirs} LIMIT {AT_ONCE} FOR UPDATE SKIP LOCKED) AS unlocked \
          STRAIGHT_JOIN {guard} AS g FORCE INDEX (PRIMARY) ON g.mark = unlocked.mark"
@@ -64,6 +66,10 @@ pub(super) async fn remove(
             Ok(_) => break,
             Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => {
                 return Ok(Vec::new());
+            }
+            // Somebody has locked the table, which must hold up no other.
+            Err(ShardError::Server { err, .. }) if err.code == LOCK_WAIT_TIMEOUT => {
+                return Ok(gids.to_vec());
             }
             Err(e) => return Err(e),
         }

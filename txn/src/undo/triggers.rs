@@ -36,7 +36,7 @@ impl UndoTable {
     }
 
     /// Makes the account whose rights the triggers have, with those that they need.
-    pub fn grant(&self) -> [String; 4] {
+    pub fn grant(&self) -> [String; 5] {
         let table = quote_qualified(&self.table.database, &self.table.table);
         // To assign a column of NEW needs it.
         let update = if self.assigned.is_empty() {
@@ -48,6 +48,10 @@ impl UndoTable {
             format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
             format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
             format!("GRANT {ON_GUARD} ON {} TO {DEFINER}", self.guard_name()),
+            format!(
+                "GRANT EXECUTE ON PROCEDURE {} TO {DEFINER}",
+                self.guard_name()
+            ),
             format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
         ]
     }

@@ -47,14 +47,11 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
     };
     let others = branches.iter().filter(|b| b.shard != home).map(state);
     let at_home = branches.iter().find(|b| b.shard == home).map(state);
-    let Some(at_home) = at_home else {
-        // It was lost, and the transaction with it.
-        return Err(TransactionError::LostBranch.into());
-    };
+    // It was lost, and the transaction with it.
+    let at_home = at_home.ok_or(TransactionError::LostBranch)?;
     let (mut commit, mut step) = Commit::begin(at_home, others.collect());
-    let mut ended = None;
-    // Snapshots of all shards are taken while none of these is on its way.
-    let mut passing = None;
+    // Snapshots of all shards are taken while no commit is `passing`.
+    let (mut ended, mut passing) = (None, None);
     // Branches that have committed before home, and are undone if it does not follow.
     let (mut provisional, mut undone) = (Vec::new(), Ok(()));
     let began = Instant::now();
@@ -81,7 +78,7 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
                     // Recovery locks their rows for as long as home is away.
                     s.worker.shared.recovery.hurry(gid);
                 }
-                step = ask(s, gid, &mut commit, began, ended.is_some()).await;
+                step = Box::pin(ask(s, gid, &mut commit, began, ended.is_some())).await;
                 continue;
             }
         };
@@ -94,12 +91,16 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
             Request::Prepare => {
                 provisional = provisional::committed(branches, provisional, &answers);
             }
-            Request::RollBack => undone = provisional::undo(s, gid, &provisional).await,
+            Request::RollBack => undone = Box::pin(provisional::undo(s, gid, &provisional)).await,
             Request::Decide(_) | Request::Commit => {}
         }
         step = commit.next(&answers);
     };
-    commit_late(s, gid, &verdict, branches).await;
+    if let CommitVerdict::Committed { late } = &verdict
+        && !late.is_empty()
+    {
+        Box::pin(commit_late(s, gid, late, branches)).await;
+    }
     drop(passing);
     s.branches.calls.begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
@@ -135,11 +136,7 @@ async fn ask(
 
 /// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads
 /// what it wrote. A shard that is down or cannot be reached is left to recovery.
-async fn commit_late(s: &Session, gid: Gid, verdict: &CommitVerdict, branches: &[Branch]) {
-    let late = match verdict {
-        CommitVerdict::Committed { late } if !late.is_empty() => late,
-        _ => return,
-    };
+async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch]) {
     let prepared = branches
         .iter()
         .filter(|b| b.wrote && late.contains(&b.shard));
