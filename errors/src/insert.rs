@@ -18,6 +18,10 @@ area! {
     KeyDefault { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "the sharding key column {column} of {table} must be given a value, not its default";
 
+    /// Ids are made before a shard sees the row, and on one server after its values.
+    IdRead { column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "a value of this INSERT reads the AUTO_INCREMENT column {column}; write the number instead";
+
     /// The value must be known before a shard is asked.
     KeyExpression { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "the sharding key column {column} of {table} must be a literal or a parameter in an INSERT, not \

@@ -25,6 +25,70 @@ async fn answers_are_those_of_one_server() {
 }
 
 #[tokio::test]
+async fn words_are_read_as_a_server_reads_them() {
+    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let mut pair = Pair::between(ours.await, theirs.await, "misread").await;
+    pair.corpus(include_str!("../compare/misread.sql")).await;
+    pair.check(60);
+}
+
+#[tokio::test]
+async fn no_statement_hides_behind_a_for_in_a_value() {
+    let (mut c, _) = tables().await;
+    let head =
+        "SET STATEMENT max_statement_time = LENGTH(SUBSTRING('999999999' FROM 1 FOR (9))) FOR";
+    let ids = "CREATE TABLE ai (id INT AUTO_INCREMENT PRIMARY KEY, x INT) SHARD BY HASH (id)";
+    c.query_drop(ids).await.unwrap();
+    for sql in [
+        &format!("{head} EXECUTE IMMEDIATE 'SELECT COUNT(*) FROM t'"),
+        &format!("{head} SET PASSWORD = PASSWORD('mine')"),
+        "SET STATEMENT max_statement_time = GET_LOCK('l', 0) FOR SELECT 1 FROM o",
+        "SET CHAR SET gbk",
+        "INSERT INTO ai VALUES (NULL, id)",
+        "INSERT INTO ai (x) VALUES (1), (ai.ID + 1)",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
+    }
+    let grants: Vec<String> = c.query(format!("{head} SHOW GRANTS")).await.unwrap();
+    assert!(!grants.concat().contains("shardwright_1"), "{grants:?}");
+    // The key would change where the row is.
+    let upsert = "INSERT INTO t VALUES (1, 1) ON DUPLICATE KEY UPDATE a = t.returning, id = 101";
+    c.query_drop("ALTER TABLE t ADD `returning` INT INVISIBLE")
+        .await
+        .unwrap();
+    let _refused_or_moved = c.query_drop(upsert).await;
+    for id in c.query::<u32, _>("SELECT id FROM t").await.unwrap() {
+        let found = c.exec_first("SELECT id FROM t WHERE id = ?", (id,)).await;
+        assert_eq!(found.unwrap(), Some(id));
+    }
+}
+
+#[tokio::test]
+async fn time_goes_on_for_who_sets_a_variable_to_it() {
+    let (mut c, _) = database().await;
+    let mut seen = std::collections::BTreeSet::new();
+    // More often than there are workers, each of which remembers what a SET of constants comes to.
+    for _ in 0..5 {
+        let mut other = connect(shared().port).await;
+        other
+            .query_drop("SET @t = CURRENT_TIMESTAMP")
+            .await
+            .unwrap();
+        let time: Option<String> = other.query_first("SELECT @t").await.unwrap();
+        assert!(seen.insert(time), "{seen:?}");
+        tokio::time::sleep(std::time::Duration::from_millis(1_010)).await;
+    }
+    c.query_drop("SET timestamp = 1 - 1").await.unwrap();
+    for _ in 0..3 {
+        let time = c.query_first("SELECT CONCAT(NOW(6))").await.unwrap();
+        assert!(seen.insert(time), "{seen:?}");
+        c.query_drop("SET @other = RAND(), sql_notes = 1")
+            .await
+            .unwrap();
+    }
+}
+
+#[tokio::test]
 async fn what_would_misplace_rows_is_refused() {
     let (mut c, _) = tables().await;
     let more = "CREATE TABLE r (id INT PRIMARY KEY, n INT) SHARD BY REFERENCE; \

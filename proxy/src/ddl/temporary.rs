@@ -86,7 +86,7 @@ async fn about<'t>(
         let text = format!("RENAME TABLE {} TO {}", quoted(table), quoted(to));
         let request = Request::Query(text.as_bytes().into());
         return Ok(Some(
-            leased::run_request(s, shard, (request, None), run).await,
+            leased::run_request(s, shard, (request, None, run.plan.traits), run).await,
         ));
     }
     if permanent.is_empty() {

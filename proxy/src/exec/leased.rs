@@ -34,7 +34,7 @@ const DURING_COMMIT: u16 = 1180;
 /// connection stays with the session.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: Run<'_>) -> Done {
     let request = request(s, run);
-    run_request(s, shard, (request, pin), run).await
+    run_request(s, shard, (request, pin, run.plan.traits), run).await
 }
 
 /// Exchanges a request that changes rows in place of the statement; the session has what it assigns.
@@ -61,15 +61,14 @@ async fn take_assigned(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<
     after_answer(s, in_transaction, taken).map(drop)
 }
 
-/// The same as [`run`] for a request that stands for the statement.
+/// The same as [`run`] for a request that stands for the statement, and asks this of its connection.
 pub(crate) async fn run_request(
     s: &mut Session,
     shard: ShardId,
-    (request, pin): (Request, Option<Pin>),
+    (request, pin, mut traits): (Request, Option<Pin>, Traits),
     run: Run<'_>,
 ) -> Done {
     check_local_file(s, run)?;
-    let mut traits = run.plan.traits;
     (traits.session_values, traits.diagnostics) = (false, false);
     // LOAD DATA assigns what it lists.
     let loads = traits.loads && traits.reads_user_variables;
@@ -147,7 +146,7 @@ pub(super) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), Stop> {
 }
 
 /// The statement as it is, or with the session's values in place of its functions.
-pub(super) fn request(s: &Session, run: Run<'_>) -> Request {
+pub(crate) fn request(s: &Session, run: Run<'_>) -> Request {
     // DATABASE() is one where connections are in no database, or cannot leave one.
     let database = &s.client.database;
     let may_be_in_one = database.name().is_none() && !s.branches.are_unused();

@@ -30,7 +30,7 @@ pub(super) async fn run(
     let session = (s.client.database.name(), flavor);
     let text = with_totals(session, (&text, &lexed.tokens), &columns, &totals);
     let request = leased::request_with(s, run, text);
-    leased::run_request(s, shard, (request, None), run).await
+    leased::run_request(s, shard, (request, None, run.plan.traits), run).await
 }
 
 /// The sums of those among some tables that are sharded. A shard that does not answer is an error.

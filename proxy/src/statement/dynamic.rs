@@ -166,7 +166,13 @@ pub(super) async fn execute_prepared(s: &mut Session, run: Run<'_>) -> Done {
             None
         }
     };
-    let done = leased::run(s, shard, None, run).await?;
+    let mut traits = run.plan.traits;
+    if let Some((_, plan)) = &used {
+        traits.calc_found_rows |= plan.traits.calc_found_rows;
+        traits.sets_last_insert_id |= plan.traits.sets_last_insert_id;
+    }
+    let request = leased::request(s, run);
+    let done = leased::run_request(s, shard, (request, None, traits), run).await?;
     if let Some((_, plan)) = &used
         && let (Some(moving), None) = (&plan.moving, &done.error)
     {

@@ -12,7 +12,7 @@ use router::{Local, Operator, Plan};
 use shard::ShardError;
 use shard::verbs::read_back::system_variables;
 use sql::set::{Assignment, SetTarget};
-use sql::{Lexed, Op, TokenKind};
+use sql::{Op, Token, TokenKind};
 
 /// Heads whose values a worker remembers.
 const KNOWN_MAX: usize = 256;
@@ -28,8 +28,10 @@ pub(super) async fn run(
     let behind = PlannedText::new(s, run.catalog, run.text_from(at))?;
     let inner = behind.in_place_of(run);
     let plan = inner.plan;
+    // Nothing in such a head needs the session, and no server can take its end for another than we do.
+    let is_plain = is_constant(run.lexed.tokens.get(..at).unwrap_or_default());
     match &plan.plan {
-        Plan::Forward(f) if f.is_sent_unchanged() => {
+        Plan::Forward(f) if is_plain && f.is_sent_unchanged() => {
             let shard = match f.route(&inner.route_context(s)) {
                 Ok(Operator::One(shard)) => shard,
                 Ok(Operator::Any) => any_shard(&s.branches, run.catalog, s.client.info.id),
@@ -125,7 +127,7 @@ async fn ask(s: &mut Session, head: &[u8], run: Run<'_>) -> Result<Assigned, Sto
         Err(ShardError::Server { err, .. }) => return Err(Stop::Server(err)),
         Err(e) => return Err(e.into()),
     };
-    if is_constant(&set.lexed) {
+    if is_constant(&set.lexed.tokens) {
         let mut known = s.worker.statement_variables.borrow_mut();
         if known.len() >= KNOWN_MAX {
             known.clear();
@@ -151,12 +153,12 @@ fn session_variables(plan: &Plan) -> Option<Vec<String>> {
 }
 
 /// True if the values are the same for every session.
-fn is_constant(lexed: &Lexed) -> bool {
+fn is_constant(tokens: &[Token]) -> bool {
     let varies = |kind: TokenKind| {
         matches!(
             kind,
             TokenKind::UserVar | TokenKind::SysVar | TokenKind::Op(Op::LParen)
         )
     };
-    !lexed.tokens.iter().any(|t| varies(t.kind))
+    !tokens.iter().any(|t| varies(t.kind))
 }

@@ -78,9 +78,12 @@ impl<'a> Cursor<'a> {
 
     /// True if the token `n` places on is this word without quotes, in any case.
     pub fn is_word_at(&self, n: usize, word: &str) -> bool {
-        self.peek_at(n).is_some_and(|t| {
+        let is_it = |t: Token| {
             t.kind == TokenKind::Word && self.bytes(t).eq_ignore_ascii_case(word.as_bytes())
-        })
+        };
+        // Behind a dot every word is a name: `t.returning`.
+        let before = (self.index + n).checked_sub(1);
+        self.peek_at(n).is_some_and(is_it) && !before.is_some_and(|i| self.at(i).is_op(Op::Dot))
     }
 
     /// True if the next token is this word.

@@ -80,12 +80,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
             .peek_at(1)
             .is_some_and(|t| t.kind == TokenKind::Op(Op::Eq))
     {
-        while let Some(t) = c.next() {
-            if t.kind == TokenKind::Word && c.bytes(t).eq_ignore_ascii_case(b"FOR") {
-                return Some(Set::Statement(c.index));
-            }
-        }
-        return None;
+        return skip_head(&mut c).map(|()| Set::Statement(c.index));
     }
     let (mut out, whole) = (Vec::new(), c);
     loop {
@@ -109,6 +104,20 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
             return None;
         }
     }
+}
+
+/// Moves behind the FOR that ends the head of SET STATEMENT. Values have that word too.
+pub(crate) fn skip_head(c: &mut Cursor<'_>) -> Option<()> {
+    while !c.eat("FOR") {
+        if c.is_op(Op::LParen) {
+            c.skip_group()?;
+        } else if !c.eat_all(&["NEXT", "VALUE", "FOR"]) && !c.eat_all(&["PREVIOUS", "VALUE", "FOR"])
+        {
+            c.next()
+                .filter(|t| t.kind != TokenKind::Op(Op::Semicolon))?;
+        }
+    }
+    Some(())
 }
 
 fn constant(target: SetTarget) -> Assignment {
@@ -167,12 +176,12 @@ fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
         }
         let charset = Some(c.name_or_string()?.to_ascii_lowercase());
         let mut collation = None;
-        if c.eat("COLLATE") {
+        if c.eat("COLLATE") && !c.eat("DEFAULT") {
             collation = Some(c.name_or_string()?.to_ascii_lowercase());
         }
         return Some(Some(constant(SetTarget::Names { charset, collation })));
     }
-    if c.eat_all(&["CHARACTER", "SET"]) || c.eat("CHARSET") {
+    if c.eat_all(&["CHARACTER", "SET"]) || c.eat_all(&["CHAR", "SET"]) || c.eat("CHARSET") {
         let charset = match c.eat("DEFAULT") {
             true => None,
             false => Some(c.name_or_string()?.to_ascii_lowercase()),
@@ -238,6 +247,22 @@ fn target(c: &mut Cursor<'_>) -> Option<Option<SetTarget>> {
     }
 }
 
+/// Functions that need no parentheses.
+const BARE_FUNCTIONS: [&str; 12] = [
+    "CURRENT_DATE",
+    "CURRENT_ROLE",
+    "CURRENT_TIME",
+    "CURRENT_TIMESTAMP",
+    "CURRENT_USER",
+    "LOCALTIME",
+    "LOCALTIMESTAMP",
+    "ROWNUM",
+    "SYSDATE",
+    "UTC_DATE",
+    "UTC_TIME",
+    "UTC_TIMESTAMP",
+];
+
 fn value_kind(c: &Cursor<'_>, first: usize) -> SetValueKind {
     let mut at = c.at(first);
     let count = c.index - first;
@@ -260,6 +285,7 @@ fn value_kind(c: &Cursor<'_>, first: usize) -> SetValueKind {
     }
     match t.kind {
         TokenKind::Word if c.bytes(t).eq_ignore_ascii_case(b"DEFAULT") => SetValueKind::Default,
+        TokenKind::Word if BARE_FUNCTIONS.iter().any(|f| at.is_word(f)) => SetValueKind::Expression,
         TokenKind::Word => SetValueKind::Constant,
         _ if t.is_literal() => SetValueKind::Constant,
         _ => SetValueKind::Expression,

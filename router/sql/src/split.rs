@@ -43,10 +43,8 @@ fn trimmed(text: &[u8], range: Range<usize>) -> Range<usize> {
 /// True if the statement has a body in which semicolons do not end it.
 fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
     let mut c = Cursor::new(text, tokens, LexMode::default());
-    if c.eat_all(&["SET", "STATEMENT"]) {
-        while !c.at_end() && !c.is_op(Op::Semicolon) && !c.eat("FOR") {
-            c.next();
-        }
+    if c.eat_all(&["SET", "STATEMENT"]) && crate::set::skip_head(&mut c).is_none() {
+        return false;
     }
     if c.eat_all(&["BEGIN", "NOT", "ATOMIC"]) {
         return true;

@@ -55,7 +55,10 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Transaction> {
     } else if c.eat("ROLLBACK") {
         c.eat("WORK");
         if c.eat("TO") {
-            c.eat("SAVEPOINT");
+            // Alone, it is the name.
+            if !c.at(c.index + 1).at_end() {
+                c.eat("SAVEPOINT");
+            }
             Transaction::RollbackTo(c.name()?)
         } else {
             Transaction::Rollback(completion(&mut c)?)

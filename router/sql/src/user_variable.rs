@@ -22,7 +22,7 @@ pub fn user_variable_name(raw: &[u8]) -> Option<String> {
     let s = match s.chars().next()? {
         quote @ ('`' | '\'' | '"') => s
             .get(1..s.len() - 1)
-            .filter(|s| !s.contains([quote, '\\']))?,
+            .filter(|s| !s.is_empty() && !s.contains([quote, '\\']))?,
         _ => s,
     };
     Some(one_spelling(s))

@@ -4,7 +4,7 @@ use crate::analyze::block::{Cte, Query, QueryId};
 use crate::analyze::information_schema::object_table;
 use crate::analyze::instance::Relation;
 use crate::analyze::scope::{is_system_schema, parts};
-use catalog::Catalog;
+use catalog::{Catalog, SameName};
 use sqlparser::ast::ObjectName;
 
 /// What a table name in FROM means.
@@ -70,7 +70,7 @@ fn find_cte(queries: &[Query<'_>], around: &[QueryId], name: &str) -> Option<Fou
         return Some(Found::Relation(exact));
     }
     // Whether case counts is the server's affair.
-    visible(|a, b| a.eq_ignore_ascii_case(b)).map(|_| Found::Odd)
+    visible(|a, b| a.is_name(b)).map(|_| Found::Odd)
 }
 
 /// True for the names of MariaDB's tables of numbers, `seq_1_to_10` and `seq_1_to_10_step_3`.

@@ -17,6 +17,7 @@ use catalog::SameName;
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{InsertError, WriteError};
 use smallvec::SmallVec;
+use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
 use sql::lexer::Token;
 use std::sync::Arc;
@@ -72,6 +73,7 @@ pub(super) fn plan(read: Read<'_>, insert: &Insert) -> Result<Plan, Refusal> {
     {
         return Ok(staged);
     }
+    planned.check_reads_no_id(read)?;
     planned.nulls = planned.nulls(read);
     Ok(Plan::Insert(Box::new(planned)))
 }
@@ -188,6 +190,24 @@ impl InsertPlan {
     /// True if the rows follow the table's own order of columns: `INSERT INTO t VALUES (1, 2)`.
     pub(crate) fn lists_no_columns(&self) -> bool {
         self.insert.columns.is_none() && !self.rows().is_empty() && !self.is_empty_row(0)
+    }
+
+    /// On one server a value that reads the AUTO_INCREMENT column gets 0; a shard would see the id.
+    fn check_reads_no_id(&self, read: Read<'_>) -> Result<(), Refusal> {
+        let Some(auto) = &self.table.auto_increment else {
+            return Ok(());
+        };
+        let values = (0..self.row_count()).flat_map(|row| self.values(row));
+        let computed = values.filter(|v| v.kind == ValueKind::Expression);
+        let tokens = computed.flat_map(|v| v.tokens.clone());
+        let mut names = tokens.filter_map(|at| name_of(read.text, *read.tokens.get(at as usize)?));
+        match names.any(|name| auto.column.is_name(&name)) {
+            true => Err(InsertError::IdRead {
+                column: auto.column.clone(),
+            }
+            .into()),
+            false => Ok(()),
+        }
     }
 
     /// True if only a server can say where a row goes: a value that decides it is an expression.

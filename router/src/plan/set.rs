@@ -2,7 +2,7 @@
 
 use super::{Local, Plan, Read, server};
 use crate::Refusal;
-use crate::traits::is_word;
+use crate::traits::{Traits, is_word};
 use errors::{PrepareError, SettingError};
 use sql::ident::name_of;
 use sql::set::{Set, SetTarget};
@@ -98,13 +98,16 @@ impl Read<'_> {
                 .is_some_and(|t| is_word(self.text, *t, word))
         };
         refuse_fixed(sets)?;
+        // Values are computed on a connection that is not the session's.
+        let of_head = Traits::of(self.text, head);
+        let has_effects = of_head.named_locks || of_head.last_insert_id || of_head.last_value;
         let only = if CHANGE_READING.into_iter().any(sets) {
             "variables that do not change how a statement is read"
         } else if KEPT_BY_CONNECTIONS.into_iter().any(sets) {
             "variables that concern the statement alone"
         } else if !self.ctx.flavor.mariadb {
             "MariaDB servers"
-        } else if head.iter().any(|t| t.kind == TokenKind::Param) {
+        } else if head.iter().any(|t| t.kind == TokenKind::Param) || has_effects {
             "variables with constant values"
         } else if OF_SESSION.into_iter().any(begins) {
             "statements other than SET, USE and EXECUTE"

@@ -154,9 +154,10 @@ async fn a_blocked_branch_keeps_no_other_decision(bed: &mut Bed) {
         "BEGIN",
         &format!("INSERT INTO bank.moves VALUES ({}, 21)", bed.keys[1]),
         &format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{blocked}')"),
-        "SET @shardwright_gid = NULL",
-        // Without an image: to the undo it is a change by another.
+        "SET @shardwright_gid = NULL, @shardwright_undoing = 1",
+        // Without an image, and past the guard: to the undo it is a change by another.
         "DELETE FROM bank.moves WHERE tx = 21",
+        "SET @shardwright_undoing = NULL",
         "COMMIT",
     ];
     run(&mut bed.behind[1], &all).await;

@@ -281,6 +281,10 @@ impl Scratch {
         let kept: Vec<_> = kept.copied().collect();
         settings.set("sql_mode", &format!("'{}'", kept.join(",")));
         settings.restore("check_constraint_checks", &copying);
+        if settings.client_charset() != copying.client_charset() {
+            // The query is the view's text, not the client's.
+            settings.set_names(copying.client_charset(), None);
+        }
         let conn = self.conn()?;
         conn.plan_session(&Rc::new(settings), client.database.on_servers());
         let insert = format!(

@@ -105,9 +105,14 @@ async fn exchange(
         .filter(|n| !is_insert_id(n))
         .cloned()
         .collect();
+    let mut system = system_variables(conn, &system).await?;
+    if let Some((_, time)) = system.iter_mut().find(|(name, _)| name == "timestamp") {
+        // Whatever comes to 0 lets it run.
+        *time = conn.clock().await?;
+    }
     let done = Done {
         shard,
-        system: system_variables(conn, &system).await?,
+        system,
         user: user_variables(conn, &asked.user).await?,
         warnings,
         state: ok.session_state,

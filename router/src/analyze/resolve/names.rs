@@ -43,7 +43,9 @@ fn is_called_by_text(item: &SelectedItem<'_>) -> bool {
     };
     let number =
         matches!(piece.expr, Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Null));
-    item.alias.is_none() && piece.columns.is_empty() && piece.calls.is_empty() && !number
+    let names_itself = matches!(piece.expr, Expr::Function(f) if f.name.to_string().trim_matches('`').eq_ignore_ascii_case("NAME_CONST"));
+    let is_text = piece.columns.is_empty() && piece.calls.is_empty() && !number;
+    item.alias.is_none() && (is_text || names_itself)
 }
 
 impl Names {

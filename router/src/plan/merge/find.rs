@@ -239,6 +239,11 @@ impl<'s, 'a> Finder<'s, 'a> {
         {
             return self.item(n);
         }
+        // A server makes a position of `-(-1)`.
+        let is_signed = matches!(piece.expr, Expr::UnaryOp { .. } | Expr::Nested(_));
+        if is_signed && piece.columns.is_empty() && piece.calls.is_empty() {
+            return None;
+        }
         let own = |c: &NamedColumn<'_>| matches!(c.meaning, Meaning::Instance(_));
         piece.columns.iter().all(own).then_some(piece)
     }
