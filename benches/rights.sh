@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # What do accounts by rights and the check for stored code cost? Ratios of runs in turn:
 # - point selects, and updates, of 64 clients that are 64 users with different rights, against the same as one user;
+# - how many of these updates log in anew, which does not depend on what else the machine does;
 # - INSERT into a table with a harmless trigger against one without, through the proxy and on the server itself.
 #
 #   benches/rights.sh [-s seconds] [-r rounds] [-p connections to the shard]
@@ -43,7 +44,14 @@ clients() { # test one|many: a process for each client in either case
 reads() { clients oltp_point_select "$1"; }
 updates() { clients oltp_update_non_index "$1"; }
 inserts() { bench oltp_insert "$1" "$2" --mysql-user=root --threads=16 run | queries; }
+logins() {
+  mariadb --no-defaults -h127.0.0.1 -P"$server" -uroot -Ne "SELECT SUM(VARIABLE_VALUE) \
+    FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN ('COM_ADMIN_COMMANDS', 'CONNECTIONS')"
+}
 reads many >/dev/null
+updates many >/dev/null
+before=$(logins) written=$(updates many)
+echo "$users users: $(($(logins) - before)) logins for $written updates"
 for _ in $(seq "$rounds"); do
   echo "$(reads many) $(reads one) $(inserts fired $port) $(inserts plain $port)" \
     "$(inserts fired "$server") $(inserts plain "$server") $(updates many) $(updates one)"

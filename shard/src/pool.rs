@@ -1,8 +1,9 @@
 //! Connections of one worker to one shard. They are leased, one session at a time and first come first
-//! served, or carry a pipeline; pipelines come first, because each of them serves many sessions.
+//! served (but see `turns.rs`), or carry a pipeline; pipelines come first, because each serves many sessions.
 
 mod lease;
 mod slots;
+mod turns;
 
 pub use lease::Lease;
 
@@ -15,12 +16,16 @@ use crate::pipeline::Pipeline;
 use crate::profile::Profile;
 use crate::settings::Settings;
 use errors::AvailabilityError;
-use slots::{Slots, Waiter};
+use slots::Slots;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::oneshot;
+
+/// While leases are waited for, it is looked this often whether a turn is over or a pipeline unused.
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// A pipeline without a request for this long gives its connection up where leases lack one.
+const PIPELINE_UNUSED: Duration = Duration::from_secs(1);
 
 /// Bounds of a pool.
 #[derive(Debug, Clone, Copy)]
@@ -93,6 +98,8 @@ pub struct ShardPool {
     ended: Cell<u64>,
     /// Since when somebody has waited in vain, if nothing has become free since: who comes now would too.
     stuck_since: Cell<Option<Instant>>,
+    /// A task looks after those who wait.
+    is_looked_after: Cell<bool>,
 }
 
 impl ShardPool {
@@ -115,6 +122,7 @@ impl ShardPool {
             waits: Cell::new(0),
             ended: Cell::new(0),
             stuck_since: Cell::default(),
+            is_looked_after: Cell::new(false),
         })
     }
 
@@ -197,6 +205,7 @@ impl ShardPool {
         };
         // From here on the slot is ours: the lease gives it back if we fail or are dropped.
         if !lease.has_live(profile) {
+            self.close_unused_pipelines();
             // Boxed: a statement that finds one ready must not carry what a login needs.
             let conn = Box::pin(self.log_in(profile.class, lease.take_conn())).await;
             let mut conn = conn.map_err(|e| self.down().unwrap_or(e))?;
@@ -244,11 +253,9 @@ impl ShardPool {
             if purpose == Purpose::Exclusive && slots.has_many_waiters(waiters_max) {
                 return Err(self.exhausted(since, slots.waiting()));
             }
-            let (sender, receiver) = oneshot::channel();
-            let profile = profile.clone();
-            slots.enqueue(purpose, Waiter { sender, profile });
-            receiver
+            slots.enqueue(purpose, profile)
         };
+        self.look_after_waiters();
         self.waits.set(self.waits.get() + 1);
         match tokio::time::timeout(self.limits.wait, receiver).await {
             Ok(Ok(lease)) => Ok(lease),
@@ -265,6 +272,40 @@ impl ShardPool {
                 Err(self.exhausted(started, waiting))
             }
         }
+    }
+
+    /// Time alone can free a connection for those who wait: no lease has to end for it.
+    fn look_after_waiters(self: &Rc<Self>) {
+        if self.is_looked_after.replace(true) {
+            return;
+        }
+        let pool = self.clone();
+        tokio::task::spawn_local(async move {
+            while pool.slots.borrow().has_waiters() {
+                pool.close_unused_pipelines();
+                pool.serve_waiters();
+                tokio::time::sleep(LOOK_AGAIN).await;
+            }
+            pool.is_looked_after.set(false);
+        });
+    }
+
+    /// In a full pool, pipelines that nobody uses make room, but for those that have slots of their own.
+    fn close_unused_pipelines(&self) {
+        if !self.slots.borrow().is_full() {
+            return;
+        }
+        let all = self.pipelines.borrow();
+        let open = all
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|p| !p.is_closed());
+        let mut open: Vec<_> = open.collect();
+        open.sort_by_key(|p| std::cmp::Reverse(p.last_use()));
+        let further = open.iter().skip(self.limits.pipelines_reserved);
+        let unused =
+            further.filter(|p| p.depth() == 0 && p.last_use().elapsed() >= PIPELINE_UNUSED);
+        unused.for_each(|p| p.close());
     }
 
     fn exhausted(&self, started: Instant, waiting: usize) -> ShardError {

@@ -118,3 +118,59 @@ async fn users_with_different_rights_share_pipelines_and_streams() {
     drop((root, sessions));
     cluster.stop();
 }
+
+/// Logins over a stream that is there, and new streams.
+async fn logins(shard: &mut Conn) -> u64 {
+    let sql = "SELECT CAST(SUM(VARIABLE_VALUE) AS UNSIGNED) FROM information_schema.GLOBAL_STATUS \
+               WHERE VARIABLE_NAME IN ('COM_ADMIN_COMMANDS', 'CONNECTIONS')";
+    shard.query_first(sql).await.unwrap().unwrap()
+}
+
+/// All sessions write at once, without a pause; logins for each hundred statements.
+async fn logins_percent(sessions: &mut Vec<Conn>, shard: &mut Conn) -> u64 {
+    const EACH: u64 = 400;
+    let before = logins(shard).await;
+    let write = |mut c: Conn| async move {
+        for _ in 0..EACH {
+            // No row changes: the disk has no say in how long it takes.
+            c.query_drop("UPDATE t SET v = 1 WHERE id = 0")
+                .await
+                .unwrap();
+        }
+        c
+    };
+    let writers: Vec<_> = sessions.drain(..).map(write).map(tokio::spawn).collect();
+    for writer in writers {
+        sessions.push(writer.await.unwrap());
+    }
+    (logins(shard).await - before) * 100 / (EACH * sessions.len() as u64)
+}
+
+#[tokio::test]
+async fn busy_writers_keep_their_connections() {
+    let cluster = Cluster::start("busy-writers", 1, &["--workers", "1", "--connections", "8"]);
+    let mut root = connect(cluster.port).await;
+    let mut shard = connect(cluster.shard_port).await;
+    let mut sessions = users(&mut root, cluster.port).await;
+    // Pipelines take half of the pool, and are not used again.
+    for c in &mut sessions {
+        for _ in 0..3 {
+            c.query_drop("SELECT v FROM t WHERE id = 7").await.unwrap();
+        }
+    }
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    let as_many = logins_percent(&mut sessions, &mut shard).await;
+    assert!(as_many < 10, "{as_many} of 100 statements logged in");
+
+    // Many sessions of few accounts wait for a connection of their own.
+    let mut few = Vec::new();
+    for n in (0..3).cycle().take(18) {
+        let mut c = connect_as(cluster.port, &format!("u{n}"), "p").await;
+        c.query_drop(format!("USE own{n}")).await.unwrap();
+        few.push(c);
+    }
+    let of_few = logins_percent(&mut few, &mut shard).await;
+    assert!(of_few < 20, "{of_few} of 100 statements logged in");
+    drop((root, sessions, few));
+    cluster.stop();
+}

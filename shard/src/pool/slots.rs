@@ -1,13 +1,14 @@
 //! Who has a pool's slots, who waits for one, and who is next.
 //!
 //! `leased + pipelines + idle <= max`; leases leave the slots that are kept for pipelines; an idle
-//! connection gives its slot to whoever needs one.
+//! connection gives its slot to whoever needs one, unless that one sits out a turn (`turns.rs`).
 
 #![allow(
     clippy::vec_box,
     reason = "a connection is large, and stays in its place"
 )]
 
+use super::turns::{Turns, is_unused};
 use super::{Lease, PoolCounts, PoolLimits, Purpose};
 use crate::conn::ServerConn;
 use crate::profile::Profile;
@@ -17,11 +18,17 @@ use tokio::sync::oneshot;
 
 /// A connection that was given back within this time is taken to be wanted again.
 const IN_USE: Duration = Duration::from_millis(100);
+/// Waiters that are looked at for one connection; those behind them have not begun to sit out.
+const LOOK_AHEAD: usize = 256;
 
 /// Somebody who waits for a connection.
 pub(super) struct Waiter {
-    pub sender: oneshot::Sender<Lease>,
-    pub profile: Profile,
+    sender: oneshot::Sender<Lease>,
+    profile: Profile,
+    /// Its account had just lost a connection when it came.
+    is_busy: bool,
+    /// Since when it lets others go first.
+    sits_out: Option<Instant>,
 }
 
 /// A waiter's turn: where the lease goes, what it is for, and the connection that it begins with.
@@ -31,11 +38,13 @@ pub(super) struct Slots {
     max: usize,
     pipelines_reserved: usize,
     pipelines_max: usize,
+    waiters_max: usize,
     leased: usize,
     pipelines: usize,
     idle: Vec<Box<ServerConn>>,
     for_pipelines: VecDeque<Waiter>,
     for_leases: VecDeque<Waiter>,
+    turns: Turns,
 }
 
 impl Slots {
@@ -44,11 +53,13 @@ impl Slots {
             max: limits.connections_max,
             pipelines_reserved: limits.pipelines_reserved,
             pipelines_max: limits.pipelines_max,
+            waiters_max: limits.waiters_max,
             leased: 0,
             pipelines: 0,
             idle: Vec::new(),
             for_pipelines: VecDeque::new(),
             for_leases: VecDeque::new(),
+            turns: Turns::new(limits.wait),
         }
     }
 
@@ -86,19 +97,48 @@ impl Slots {
         profile: &Profile,
     ) -> Option<Option<Box<ServerConn>>> {
         self.forget_gone();
-        let first = self.queue(purpose).is_empty();
-        (first && self.has_room_for(purpose)).then(|| self.fill(purpose, profile))
+        let front = self.queue(purpose).front();
+        if front.is_some_and(|w| w.sits_out.is_none()) || !self.has_room_for(purpose) {
+            return None;
+        }
+        let may_wait = purpose == Purpose::Exclusive && self.for_leases.len() < self.waiters_max;
+        let at = self.choose(profile, |turns, now| {
+            may_wait && turns.is_busy(profile.class, now) && !turns.end_turn(now, now)
+        })?;
+        Some(self.fill(purpose, at))
     }
 
-    /// Takes a slot that there is room for. In a full pool its connection may be another account's.
-    fn fill(&mut self, purpose: Purpose, profile: &Profile) -> Option<Box<ServerConn>> {
+    /// The idle connection that a slot begins with, if any. In a full pool it may be another account's; where
+    /// all of those may be wanted again at once, `sits_out` is asked, and the answer may be `None`.
+    fn choose(
+        &mut self,
+        profile: &Profile,
+        sits_out: impl FnOnce(&mut Turns, Instant) -> bool,
+    ) -> Option<Option<usize>> {
         let exact = self.idle.iter().rposition(|c| profile.is_of(c));
-        let at = exact.or_else(|| self.idle.iter().rposition(|c| profile.can_have(c)));
-        let is_full = self.leased + self.pipelines + self.idle.len() >= self.max;
-        let at = match at {
-            None if is_full => gives_way(self.idle.iter().map(|c| c.idle_since)),
-            at => at,
-        };
+        let own = exact.or_else(|| self.idle.iter().rposition(|c| profile.can_have(c)));
+        if own.is_some() || !self.is_full() {
+            return Some(own);
+        }
+        let (now, since) = (Instant::now(), self.idle.iter().map(|c| c.idle_since));
+        let at = gives_way(since, now)?;
+        let (class, since) = (self.idle[at].class, self.idle[at].idle_since);
+        if !is_unused(since, now) {
+            if sits_out(&mut self.turns, now) {
+                return None;
+            }
+            self.turns.note_lost(class, since, now);
+        }
+        Some(Some(at))
+    }
+
+    /// True if no connection can be opened before another is closed.
+    pub(super) fn is_full(&self) -> bool {
+        self.leased + self.pipelines + self.idle.len() >= self.max
+    }
+
+    /// Takes a slot that there is room for, with an idle connection.
+    fn fill(&mut self, purpose: Purpose, at: Option<usize>) -> Option<Box<ServerConn>> {
         let conn = at.map(|at| self.idle.swap_remove(at));
         match purpose {
             Purpose::Exclusive => self.leased += 1,
@@ -107,13 +147,28 @@ impl Slots {
         conn
     }
 
-    pub(super) fn enqueue(&mut self, purpose: Purpose, waiter: Waiter) {
+    pub(super) fn enqueue(
+        &mut self,
+        purpose: Purpose,
+        profile: &Profile,
+    ) -> oneshot::Receiver<Lease> {
+        let (sender, receiver) = oneshot::channel();
+        let waiter = Waiter {
+            sender,
+            profile: profile.clone(),
+            is_busy: self.turns.is_busy(profile.class, Instant::now()),
+            sits_out: None,
+        };
         self.queue(purpose).push_back(waiter);
+        receiver
     }
 
     pub(super) fn give_back(&mut self, purpose: Purpose, conn: Option<Box<ServerConn>>) {
         match purpose {
-            Purpose::Exclusive => self.leased = self.leased.saturating_sub(1),
+            Purpose::Exclusive => {
+                self.leased = self.leased.saturating_sub(1);
+                self.turns.lease_ended();
+            }
             Purpose::Pipeline => self.pipelines = self.pipelines.saturating_sub(1),
         }
         if let Some(mut conn) = conn {
@@ -132,14 +187,36 @@ impl Slots {
     pub(super) fn next_served(&mut self) -> Option<Served> {
         self.forget_gone();
         for purpose in [Purpose::Pipeline, Purpose::Exclusive] {
-            if self.has_room_for(purpose)
-                && let Some(waiter) = self.queue(purpose).pop_front()
-            {
-                let conn = self.fill(purpose, &waiter.profile);
-                return Some((waiter.sender, purpose, conn));
+            if !self.has_room_for(purpose) {
+                continue;
+            }
+            let mut queue = std::mem::take(self.queue(purpose));
+            let mut waiters = queue.iter_mut().take(LOOK_AHEAD).enumerate();
+            let next = waiters.find_map(|(n, w)| Some((n, self.choose_for(purpose, w)?)));
+            let next = next.and_then(|(n, at)| Some((queue.remove(n)?, at)));
+            *self.queue(purpose) = queue;
+            if let Some((waiter, at)) = next {
+                return Some((waiter.sender, purpose, self.fill(purpose, at)));
             }
         }
         None
+    }
+
+    fn choose_for(&mut self, purpose: Purpose, w: &mut Waiter) -> Option<Option<usize>> {
+        if w.sender.is_closed() {
+            return None;
+        }
+        self.choose(&w.profile, |turns, now| {
+            let is_busy = w.is_busy || w.sits_out.is_some() || turns.is_busy(w.profile.class, now);
+            purpose == Purpose::Exclusive
+                && is_busy
+                && !turns.end_turn(*w.sits_out.get_or_insert(now), now)
+        })
+    }
+
+    /// True while a lease may be waited for.
+    pub(super) fn has_waiters(&self) -> bool {
+        !self.for_leases.is_empty()
     }
 
     /// True if `max` leases are waited for already.
@@ -178,10 +255,15 @@ impl Slots {
 
 /// Which of the connections that are idle since these times makes room: the one that was idle longest. Where
 /// more accounts than connections take turns, that one is needed next, and the one given back last is not.
-pub(super) fn gives_way(idle_since: impl Iterator<Item = Instant> + Clone) -> Option<usize> {
+/// Those of busy accounts come last.
+pub(super) fn gives_way(
+    idle_since: impl Iterator<Item = Instant> + Clone,
+    now: Instant,
+) -> Option<usize> {
     let all = idle_since.enumerate();
     let oldest = all.clone().min_by_key(|(_, since)| *since);
-    let unused = oldest.filter(|(_, since)| since.elapsed() > IN_USE);
-    let (at, _) = unused.or_else(|| all.max_by_key(|(_, since)| *since))?;
+    let unused = oldest.filter(|(_, since)| now.duration_since(*since) > IN_USE);
+    let (at, _) =
+        unused.or_else(|| all.max_by_key(|(_, since)| (is_unused(*since, now), *since)))?;
     Some(at)
 }

@@ -1,6 +1,7 @@
 //! Who gets a slot, and when.
 
 use super::*;
+use tokio::sync::oneshot;
 
 fn slots(connections_max: usize, pipelines_reserved: usize, pipelines_max: usize) -> Slots {
     let limits = PoolLimits {
@@ -29,10 +30,7 @@ fn takes(slots: &mut Slots, purpose: Purpose) -> bool {
 }
 
 fn waits(slots: &mut Slots, purpose: Purpose) -> oneshot::Receiver<Lease> {
-    let (sender, receiver) = oneshot::channel();
-    let profile = profile();
-    slots.enqueue(purpose, Waiter { sender, profile });
-    receiver
+    slots.enqueue(purpose, &profile())
 }
 
 #[test]
@@ -115,8 +113,10 @@ fn of_connections_in_use_the_one_given_back_last_makes_room() {
     // In the future, so that none has been idle for long however slowly this runs.
     let (now, later) = (Instant::now(), Instant::now() + hour);
     let in_use = [later, later + hour * 2, later + hour];
-    assert_eq!(slots::gives_way(in_use.into_iter()), Some(1));
+    assert_eq!(slots::gives_way(in_use.into_iter(), now), Some(1));
     let one_unused = [later, later + hour, now - Duration::from_secs(1)];
-    assert_eq!(slots::gives_way(one_unused.into_iter()), Some(2));
-    assert_eq!(slots::gives_way([].into_iter()), None);
+    assert_eq!(slots::gives_way(one_unused.into_iter(), now), Some(2));
+    let one_busy = [60, 0, 40].map(|ms| now - Duration::from_millis(ms));
+    assert_eq!(slots::gives_way(one_busy.into_iter(), now), Some(2));
+    assert_eq!(slots::gives_way([].into_iter(), now), None);
 }
