@@ -285,7 +285,10 @@ fn extensions_of_mariadb_are_offered_as_far_as_they_go() {
             .unwrap()
             .capabilities
     });
-    let ours = MARIADB_CLIENT_STMT_BULK_OPERATIONS | MARIADB_CLIENT_EXTENDED_METADATA;
+    let ours = MARIADB_CLIENT_PROGRESS
+        | MARIADB_CLIENT_STMT_BULK_OPERATIONS
+        | MARIADB_CLIENT_EXTENDED_METADATA
+        | MARIADB_CLIENT_CACHE_METADATA;
     assert_eq!(offered[0] >> 32, ours >> 32);
     assert_eq!(offered[0] & offered[1] & ours, ours);
     assert_eq!(offered[0] & CLIENT_MYSQL, 0);

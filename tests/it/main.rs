@@ -11,6 +11,7 @@ mod apart;
 mod atomic;
 mod attacks;
 mod binaries;
+mod cached_columns;
 mod clients;
 mod cluster;
 mod compare;

@@ -31,12 +31,17 @@ impl Raw {
 
     /// The next packet; `None` at the end.
     pub fn read(&mut self) -> Option<Vec<u8>> {
+        self.read_numbered().map(|(_, payload)| payload)
+    }
+
+    /// The same with its number.
+    pub fn read_numbered(&mut self) -> Option<(u8, Vec<u8>)> {
         let mut head = [0; 4];
         self.0.read_exact(&mut head).ok()?;
         let len = u32::from_le_bytes([head[0], head[1], head[2], 0]) as usize;
         let mut body = vec![0; len];
         self.0.read_exact(&mut body).ok()?;
-        Some(body)
+        Some((head[3], body))
     }
 
     /// The packets of an answer to a client with these capabilities, each with its number.

@@ -42,10 +42,14 @@ pub const CLIENT_PLUGIN_AUTH_LENENC: u64 = 1 << 21;
 pub const CLIENT_SESSION_TRACK: u64 = 1 << 23;
 /// Result sets end with an OK packet and have no EOF after the columns.
 pub const CLIENT_DEPRECATE_EOF: u64 = 1 << 24;
-/// COM_STMT_BULK_EXECUTE. MariaDB's own flags stand above the 32 bits that MySQL has.
+/// Reports of progress may precede an answer. MariaDB's own flags stand above the 32 bits that MySQL has.
+pub const MARIADB_CLIENT_PROGRESS: u64 = 1 << 32;
+/// COM_STMT_BULK_EXECUTE.
 pub const MARIADB_CLIENT_STMT_BULK_OPERATIONS: u64 = 1 << 34;
 /// Column definitions say types that have no number of their own: JSON, UUID, INET6, kinds of geometry.
 pub const MARIADB_CLIENT_EXTENDED_METADATA: u64 = 1 << 35;
+/// Definitions of columns are left out where the client has them from the same prepared statement.
+pub const MARIADB_CLIENT_CACHE_METADATA: u64 = 1 << 36;
 
 /// A transaction is open.
 pub const SERVER_STATUS_IN_TRANS: u16 = 1;

@@ -166,6 +166,11 @@ impl Framer {
         matches!(self.state, State::Rows | State::Done) && !self.pause_at_rows
     }
 
+    /// True if the next packet is the first of a result.
+    pub(crate) fn is_at_result(&self) -> bool {
+        self.state == State::First && !self.is_inside_packet()
+    }
+
     /// True if the last bytes passed end inside a packet.
     pub fn is_inside_packet(&self) -> bool {
         self.skip > 0 || self.continued

@@ -6,6 +6,7 @@
 
 pub mod auth;
 pub mod binlog;
+pub mod cached_columns;
 pub mod caps;
 pub mod cells;
 pub mod charset;

@@ -40,8 +40,12 @@ const OFFERED: u64 = CLIENT_MYSQL
     | CLIENT_SESSION_TRACK
     | CLIENT_DEPRECATE_EOF;
 
-/// Flags of MariaDB's own that it offers where the shards are MariaDB.
-const OFFERED_MARIADB: u64 = MARIADB_CLIENT_STMT_BULK_OPERATIONS | MARIADB_CLIENT_EXTENDED_METADATA;
+/// Flags of MariaDB's own that it offers where the shards are MariaDB. No server owes reports of progress, and
+/// the proxy sends none.
+const OFFERED_MARIADB: u64 = MARIADB_CLIENT_PROGRESS
+    | MARIADB_CLIENT_STMT_BULK_OPERATIONS
+    | MARIADB_CLIENT_EXTENDED_METADATA
+    | MARIADB_CLIENT_CACHE_METADATA;
 
 /// Everything that is offered to clients of shards with this version, but CLIENT_SSL.
 fn offered(version: &str) -> u64 {
@@ -138,6 +142,9 @@ pub(crate) async fn log_in(
     io.flush().await.map_err(|_| None)?;
     if io.capabilities & CLIENT_COMPRESS != 0 {
         io.compress();
+    }
+    if io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0 {
+        io.cache_columns();
     }
     let mut attributes = response.attributes.iter();
     let trace = attributes.find(|(name, _)| name == "traceparent");

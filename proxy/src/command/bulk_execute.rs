@@ -31,6 +31,7 @@ const SAVEPOINT: &str = "__shardwright_bulk";
 pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_bulk_execute")?;
+    s.io.expect_results(statement.sent_columns.as_ref());
     reading::as_prepared(s, &statement, async |s| execute(s, &statement, body).await).await
 }
 

@@ -21,6 +21,7 @@ use wire::command::execute::{BoundParam, Execute, locate_params};
 pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
+    s.io.expect_results(statement.sent_columns.as_ref());
     let done =
         reading::as_prepared(s, &statement, async |s| execute(s, &statement, body).await).await;
     // Also what an execution has left that did not get far: it must not become a part of the next one.

@@ -13,6 +13,8 @@ use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use sql::Lexed;
 use std::cell::{Cell, RefCell};
+use wire::cached_columns::SentColumns;
+use wire::caps::MARIADB_CLIENT_CACHE_METADATA;
 use wire::column::ResultColumn;
 use wire::command::prepare::Prepared;
 
@@ -46,10 +48,14 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
     exec::admission::check_databases_left(s, run)?;
     let prepared = definition(s, run, false).await?;
     let id = s.client.statements.next_id();
+    // Results of CALL and others whose columns are not known yet always have their definitions.
+    let is_kept =
+        s.io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0 && !prepared.columns.is_empty();
     s.client.statements.put(ClientStatement {
         id,
         text: text.into(),
         columns: prepared.columns.len(),
+        sent_columns: is_kept.then(|| SentColumns::new(&prepared.columns)),
         params: prepared.params.len(),
         lexed,
         database: s.client.database.clone(),

@@ -13,6 +13,7 @@ use wire::caps::SERVER_MORE_RESULTS_EXISTS;
 
 /// Runs the statements of a packet.
 pub(super) async fn run(s: &mut Session, text: &[u8]) -> Result<(), Stop> {
+    s.io.expect_results(None);
     let mut lexed = s.worker.take_lexer();
     let read = lexed.read(text, s.client.settings.mode, s.worker.flavor.get());
     let ended = match read {

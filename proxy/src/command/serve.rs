@@ -27,6 +27,7 @@ impl Session {
 
     /// Serves one command; an error ends the session.
     async fn serve(&mut self, command: &[u8]) -> Result<(), ()> {
+        self.io.begin_answer();
         let Some((&byte, body)) = command.split_first() else {
             return self.last_words(ProtocolError::Malformed.into()).await;
         };

@@ -162,7 +162,7 @@ impl Relay<'_> {
     /// the wait; KILL QUERY ends the statement, but not what is on its way already. A client that takes
     /// nothing while others wait for its connection is cut off sooner.
     async fn flush_to_client(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
-        let (mut left, mut since) = (self.io.unsent(), Instant::now());
+        let (mut left, mut since) = (self.io.queued(), Instant::now());
         loop {
             let (io, info, killed) = (&mut *self.io, self.info, self.killed);
             let taken = poll_fn(|cx| {
@@ -182,8 +182,8 @@ impl Relay<'_> {
                     self.kill_query(&pool.login).await?;
                 }
                 Ok(flushed) => return flushed.map(drop),
-                Err(_) if self.io.unsent() != left => {
-                    (left, since) = (self.io.unsent(), Instant::now());
+                Err(_) if self.io.queued() != left => {
+                    (left, since) = (self.io.queued(), Instant::now());
                 }
                 Err(_) => {
                     let (idle, in_the_way) = (since.elapsed(), pool.counts().waiting > 0);

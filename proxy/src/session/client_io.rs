@@ -10,6 +10,8 @@ use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
+use wire::cached_columns::{ColumnsFilter, SentColumns};
+use wire::caps::CLIENT_DEPRECATE_EOF;
 use wire::compress::FrameError;
 use wire::compress::{plain_len, put_frames, take_frame};
 use wire::packet::{Front, FrontError, front, put_packet, put_packet_with};
@@ -58,8 +60,11 @@ pub(crate) struct ClientIo {
     inbuf: Vec<u8>,
     out: Vec<u8>,
     out_at: usize,
+    /// What goes to the socket in the place of `out`, where that is compressed or filtered.
     framed: Vec<u8>,
     compression: Option<Box<Compression>>,
+    /// For a client that keeps definitions of columns.
+    filter: Option<Box<ColumnsFilter>>,
     /// Number of the next packet that goes out.
     pub seq: u8,
     /// What the client can do.
@@ -92,6 +97,7 @@ impl ClientIo {
             out_at: 0,
             framed: Vec::new(),
             compression: None,
+            filter: None,
             seq: 0,
             capabilities: 0,
             share,
@@ -106,6 +112,30 @@ impl ClientIo {
     /// From now on both directions are compressed.
     pub(crate) fn compress(&mut self) {
         self.compression = Some(Box::default());
+    }
+
+    /// From now on results are as a client with MARIADB_CLIENT_CACHE_METADATA reads them.
+    pub(crate) fn cache_columns(&mut self) {
+        self.filter = Some(Box::default());
+    }
+
+    /// The answer to the next command begins; it has no results unless that is said.
+    pub(crate) fn begin_answer(&mut self) {
+        if let Some(filter) = &mut self.filter {
+            filter.expect_other();
+        }
+    }
+
+    /// The answer may have results; `sent` is what the client has of their columns.
+    pub(crate) fn expect_results(&mut self, sent: Option<&SentColumns>) {
+        if let Some(filter) = &mut self.filter {
+            filter.expect_results(self.capabilities & CLIENT_DEPRECATE_EOF != 0, sent.cloned());
+        }
+    }
+
+    /// True if what is queued goes to the socket as it is.
+    fn is_plain(&self) -> bool {
+        self.compression.is_none() && self.filter.is_none()
     }
 
     /// True if both directions are compressed.
@@ -314,19 +344,14 @@ impl ClientIo {
     }
 
     /// Bytes that the socket has not taken, packed or not.
-    pub(crate) fn unsent(&self) -> usize {
-        self.out.len() + self.framed.len() - self.out_at
-    }
-
-    /// Bytes queued.
     pub(crate) fn queued(&self) -> usize {
-        self.out.len() - self.out_at
+        self.out.len() + self.framed.len() - self.out_at
     }
 
     /// Passes bytes on: straight to the socket if nothing waits before them, the rest to the queue.
     pub(crate) fn poll_pass(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> io::Result<()> {
         let mut at = 0;
-        if self.out.is_empty() && self.compression.is_none() && bytes.len() >= 4096 {
+        if self.out.is_empty() && self.is_plain() && bytes.len() >= 4096 {
             while at < bytes.len() {
                 match self.stream.poll_write(cx, &bytes[at..]) {
                     Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
@@ -343,18 +368,31 @@ impl ClientIo {
         Ok(())
     }
 
-    /// Writes the queue.
-    pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Some(c) = &mut self.compression
-            && !self.out.is_empty()
-        {
+    /// Makes of the queue what goes to the socket.
+    fn frame(&mut self) -> Result<(), wire::Malformed> {
+        let Some(c) = &mut self.compression else {
+            let filter = self.filter.as_mut();
+            return filter.map_or(Ok(()), |f| f.pass(&mut self.out, &mut self.framed));
+        };
+        if let Some(filter) = &mut self.filter {
+            let mut filtered = Vec::new();
+            filter.pass(&mut self.out, &mut filtered)?;
+            self.out = filtered;
+        }
+        if !self.out.is_empty() {
             put_frames(&mut self.framed, &mut c.seq, &self.out);
             self.out.clear();
         }
-        let buf = if self.compression.is_some() {
-            &mut self.framed
-        } else {
+        Ok(())
+    }
+
+    /// Writes the queue.
+    pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let buf = if self.is_plain() {
             &mut self.out
+        } else {
+            self.frame().map_err(io::Error::other)?;
+            &mut self.framed
         };
         while self.out_at < buf.len() {
             match self.stream.poll_write(cx, &buf[self.out_at..]) {

@@ -15,6 +15,7 @@ use sql::{LexMode, Lexed};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
+use wire::cached_columns::SentColumns;
 
 /// A client's prepared statement.
 pub(crate) struct ClientStatement {
@@ -31,6 +32,8 @@ pub(crate) struct ClientStatement {
     pub plan: RefCell<(u64, Rc<CachedPlan>)>,
     /// How many columns its result has, as it was prepared.
     pub columns: usize,
+    /// Their definitions as the client has them, if it keeps any.
+    pub sent_columns: Option<SentColumns>,
     /// How many parameters it has.
     pub params: usize,
     /// Their types, as the client last sent them.
@@ -58,6 +61,7 @@ impl ClientStatement {
             settings: other.settings.clone(),
             plan: RefCell::new(plan),
             columns: other.columns,
+            sent_columns: None,
             params: other.params,
             types: RefCell::default(),
             cursor: Cell::new(None),

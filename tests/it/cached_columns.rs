@@ -1,0 +1,160 @@
+//! MARIADB_CLIENT_CACHE_METADATA on the wire: definitions of columns are left out where a plain server leaves
+//! them out. mysql_async asks for it, so all tests that use that driver read such answers too.
+
+use crate::cluster::{plain, shared};
+use crate::protocol::Raw;
+use wire::caps::*;
+use wire::framer::Expect;
+use wire::reply::{OkPacket, decode_eof};
+
+const CAPABILITIES: u64 = CLIENT_PROTOCOL_41
+    | CLIENT_PLUGIN_AUTH
+    | CLIENT_SECURE_CONNECTION
+    | CLIENT_MULTI_STATEMENTS
+    | CLIENT_MULTI_RESULTS
+    | CLIENT_PS_MULTI_RESULTS
+    | MARIADB_CLIENT_PROGRESS
+    | MARIADB_CLIENT_CACHE_METADATA;
+
+/// Of one result: the packet with the count of its columns, and its rows.
+type Shape = (Vec<u8>, usize);
+
+struct Client {
+    raw: Raw,
+    capabilities: u64,
+    seq: u8,
+    seen: Vec<(String, Vec<Shape>)>,
+}
+
+impl Client {
+    fn packet(&mut self) -> Vec<u8> {
+        let (seq, payload) = self.raw.read_numbered().expect("a packet");
+        self.seq += 1;
+        assert_eq!(seq, self.seq, "behind {:?}", self.seen.last());
+        if payload.starts_with(&[0xff; 3]) {
+            // A report of progress, which only the plain server sends.
+            return self.packet();
+        }
+        assert_ne!(payload[0], 0xff, "{}", String::from_utf8_lossy(&payload));
+        payload
+    }
+
+    fn has_eofs(&self) -> bool {
+        self.capabilities & CLIENT_DEPRECATE_EOF == 0
+    }
+
+    /// Rows up to their end, and its status.
+    fn rows(&mut self) -> (usize, u16) {
+        let mut rows = 0;
+        loop {
+            match self.packet() {
+                end if end[0] != 0xfe => rows += 1,
+                end if self.has_eofs() => return (rows, decode_eof(&end).unwrap().1),
+                end => return (rows, OkPacket::decode(&end, false).unwrap().status),
+            }
+        }
+    }
+
+    fn ask(&mut self, what: &str, command: &[u8], is_cursor: bool) {
+        self.raw.send(0, command);
+        self.seq = 0;
+        let (mut shapes, mut status) = (Vec::new(), SERVER_MORE_RESULTS_EXISTS);
+        while status & SERVER_MORE_RESULTS_EXISTS != 0 {
+            let first = self.packet();
+            if first[0] == 0 {
+                status = OkPacket::decode(&first, false).unwrap().status;
+                continue;
+            }
+            let eofs = u8::from(self.has_eofs() && !is_cursor);
+            (0..first[0] * first[1] + eofs).for_each(|_| drop(self.packet()));
+            let rows;
+            (rows, status) = self.rows();
+            shapes.push((first, rows));
+        }
+        self.seen.push((what.to_string(), shapes));
+    }
+
+    fn query(&mut self, sql: &str) {
+        self.ask(sql, &[b"\x03", sql.as_bytes()].concat(), false);
+    }
+
+    fn prepare(&mut self, sql: &str) {
+        self.raw.send(0, &[b"\x16", sql.as_bytes()].concat());
+        let answer = self.raw.answer(Expect::Prepare, self.capabilities);
+        assert_eq!(answer[0].1[0], 0, "{sql}");
+    }
+
+    /// The statement that was prepared last.
+    fn execute(&mut self, what: &str, is_cursor: bool) {
+        let command = [
+            0x17,
+            0xff,
+            0xff,
+            0xff,
+            0xff,
+            u8::from(is_cursor),
+            1,
+            0,
+            0,
+            0,
+        ];
+        self.ask(what, &command, is_cursor);
+    }
+
+    fn talk(&mut self) {
+        for sql in [
+            "CREATE DATABASE cached; USE cached",
+            "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9)) COMMENT 'shard by hash(id)'",
+            "INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'b'), (4, NULL)",
+            "CREATE PROCEDURE p() BEGIN SELECT 1; SELECT 1; SELECT 2, 3; END",
+            "SELECT * FROM t WHERE id = 1; DO 1; SELECT id FROM t ORDER BY id; CALL p(); SHOW TABLES",
+        ] {
+            self.query(sql);
+        }
+        for sql in [
+            "SELECT id, v FROM t WHERE id = 2",
+            "SELECT id, v FROM t WHERE id = 2 FOR UPDATE",
+            "SELECT id, v FROM t",
+            "SELECT id, v FROM t ORDER BY id DESC LIMIT 3",
+            "SELECT a.id FROM t a JOIN t b ON a.v = b.v",
+            "CALL p()",
+        ] {
+            self.prepare(sql);
+            (0..8).for_each(|_| self.execute(sql, false));
+        }
+        self.prepare("SELECT * FROM t WHERE id = 3");
+        for change in [
+            "DO 1",
+            "ALTER TABLE t ADD w INT",
+            "ALTER TABLE t MODIFY w BIGINT",
+        ] {
+            self.query(change);
+            (0..3).for_each(|_| self.execute(change, false));
+        }
+        self.execute("a cursor", true);
+        self.raw
+            .send(0, &[0x1c, 0xff, 0xff, 0xff, 0xff, 9, 0, 0, 0]);
+        self.seq = 0;
+        assert_eq!(self.rows().0, 1);
+        self.query("DROP DATABASE cached");
+    }
+}
+
+#[test]
+fn definitions_of_columns_are_sent_when_they_change() {
+    for capabilities in [CAPABILITIES, CAPABILITIES | CLIENT_DEPRECATE_EOF] {
+        let [ours, theirs] = [shared().port, plain().shard_port].map(|port| {
+            let mut client = Client {
+                raw: Raw::log_in_with(port, capabilities, 45),
+                capabilities,
+                seq: 0,
+                seen: Vec::new(),
+            };
+            client.talk();
+            client.seen
+        });
+        for (ours, theirs) in ours.iter().zip(&theirs) {
+            assert_eq!(ours, theirs);
+        }
+    }
+}
