@@ -37,6 +37,13 @@ area! {
         "the rows of {table} that this statement changes were not found again on their shards; nothing \
          was changed";
 
+    /// Rows of a DELETE on copies refer to each other, so their order decides which of them go and count.
+    /// Nothing of the statement stays.
+    StagedOrder { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "foreign keys make this DELETE depend on the order of the rows of {table}, and it needs rows of \
+         several shards together; sort by columns alone, without RETURNING, and without a subquery beside \
+         LIMIT, or delete the rows of one sharding key at a time";
+
     /// The row would be deleted and inserted again, and foreign keys would see that.
     StagedReferenced { table: String, by: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this statement changes keys of {table} to which a foreign key of {by} refers, and needs rows of \

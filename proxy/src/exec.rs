@@ -25,7 +25,7 @@ pub(crate) mod planned_text;
 pub(crate) mod relay;
 pub(crate) mod request;
 mod returning;
-mod row_numbers;
+pub(crate) mod row_numbers;
 pub(crate) mod rows;
 mod scatter;
 pub(crate) mod session_values;

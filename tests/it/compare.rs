@@ -108,6 +108,15 @@ impl Seen {
 }
 
 impl Seen {
+    /// True for an error "at row 2 of shard s1", which says that one server's number is another.
+    fn counts_rows_of_shard(&self) -> bool {
+        let Seen::Error(_, _, text) = self else {
+            return false;
+        };
+        let row = text.rsplit_once(" at row ");
+        row.is_some_and(|(_, row)| row.contains(" of shard "))
+    }
+
     fn without_keys(&self) -> Seen {
         let mut out = self.clone();
         if let Seen::Answer { columns, .. } = &mut out {
@@ -236,6 +245,10 @@ impl Pair {
             // does the order of a join, which a server chooses by the numbers of rows; copies have fewer.
             (false, _) if sql.contains("FROM (SELECT") || sql.contains("any join order") => {
                 ours.without_keys() == theirs.without_keys()
+            }
+            (false, Seen::Error(code, state, text)) if ours.counts_rows_of_shard() => {
+                let head = |text: &str| text.split(" at row ").next().map(str::to_string);
+                matches!(&ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
             }
             (false, _) => ours == theirs,
         };
@@ -393,6 +406,37 @@ async fn writes_over_several_shards_agree() {
     let mut p = Pair::new("writes").await;
     p.corpus(WRITES).await;
     p.check(150);
+}
+
+#[tokio::test]
+async fn changes_on_copies_keep_their_order() {
+    let mut p = Pair::new("in_order").await;
+    p.corpus(include_str!("../compare/in_order.sql")).await;
+    // The order is not known here, or which rows come back.
+    for sql in [
+        "DELETE FROM tree ORDER BY -id LIMIT 3",
+        "DELETE FROM falls ORDER BY k, id LIMIT 3 RETURNING id",
+        "DELETE FROM falls WHERE k IN (SELECT MIN(k) FROM tree) ORDER BY id LIMIT 3",
+    ] {
+        let (code, text) = crate::cluster::error_of(&mut p.ours, sql).await;
+        assert!(
+            code == 1235 && text.contains("order of the rows"),
+            "{sql}: {text}"
+        );
+    }
+    p.corpus("SELECT * FROM tree ORDER BY k, id\nSELECT * FROM falls ORDER BY k, id")
+        .await;
+    p.check(50);
+}
+
+#[tokio::test]
+async fn columns_of_the_query_in_on_duplicate_key_update_agree() {
+    let mut p = Pair::new("of_query").await;
+    p.corpus(include_str!("../compare/of_query.sql")).await;
+    let sql = "INSERT INTO t SELECT id, a FROM s ON DUPLICATE KEY UPDATE v = DEFAULT(a)";
+    let (code, text) = crate::cluster::error_of(&mut p.ours, sql).await;
+    assert!(code == 1235 && text.contains("DEFAULT(a)"), "{text}");
+    p.check(20);
 }
 
 #[tokio::test]

@@ -281,6 +281,40 @@ async fn errors_and_warnings_name_the_rows_of_the_statement() {
     assert_eq!(seen[0], seen[1]);
 }
 
+/// How many rows one server has looked at before depends on its plan.
+#[tokio::test]
+async fn rows_that_a_shard_counts_are_named_with_it() {
+    let (mut c, _db) = database().await;
+    let setup = [
+        "CREATE TABLE counted (k INT PRIMARY KEY, v INT, n TINYINT) SHARD BY HASH (k)",
+        "INSERT INTO counted SELECT seq, IF(seq = 20, 999, 1), 0 FROM seq_1_to_20",
+        "CREATE TABLE whole (k INT PRIMARY KEY, v INT) COMMENT 'shard by reference'",
+        "INSERT INTO whole VALUES (1, 1), (2, 999)",
+    ];
+    run(&mut c, &setup).await;
+    let changes = [
+        "UPDATE counted SET n = v",
+        "INSERT INTO counted (k) SELECT k FROM counted c ON DUPLICATE KEY UPDATE n = counted.v",
+        "ALTER TABLE counted MODIFY v TINYINT",
+    ];
+    let mut said = Vec::new();
+    for sql in changes {
+        said.push(error_of(&mut c, sql).await.1);
+    }
+    let text = error_of(&mut c, "ALTER TABLE whole MODIFY v TINYINT")
+        .await
+        .1;
+    assert!(text.ends_with("at row 2"), "{text}");
+    run(&mut c, &["SET sql_mode = ''"]).await;
+    for sql in changes {
+        run(&mut c, &[sql]).await;
+        let warnings: Vec<(String, u32, String)> = c.query("SHOW WARNINGS").await.unwrap();
+        said.extend(warnings.into_iter().map(|w| w.2));
+    }
+    let is_named = |text: &String| text.contains(" at row ") && text.contains(" of shard s");
+    assert!(said.len() == 6 && said.iter().all(is_named), "{said:?}");
+}
+
 /// The ids of a single table are its server's, also where the rows come from other shards.
 #[tokio::test]
 async fn ids_of_single_tables_are_their_servers() {

@@ -119,6 +119,14 @@ impl ErrPacket {
         })
     }
 
+    /// Adds to the text, and keeps the character set of what it has.
+    pub fn append(&mut self, ascii: &str) {
+        self.message.push_str(ascii);
+        if let Some(sent) = &mut self.sent {
+            **sent = [&sent[..], ascii.as_bytes()].concat().into();
+        }
+    }
+
     /// Appends the payload.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(0xff);

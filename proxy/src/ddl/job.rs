@@ -3,6 +3,7 @@
 use super::Change;
 use super::on_shard::{Answer, Ends};
 use super::turn::Turn;
+use crate::exec::row_numbers;
 use crate::exec::write::add_info;
 use crate::session::Stop;
 use crate::session::diagnostics::Diagnostics;
@@ -284,6 +285,7 @@ impl Change<'_> {
         // What a shard that was lost has done is not known.
         let is_lost = matches!(&answer, Err(e) if !matches!(e, ShardError::Server { .. }));
         let maybe_done = job.resumed && before == ShardProgress::Pending;
+        self.name_shard_of_rows(job, shard, &mut answer);
         if let Ok(said) = &mut answer {
             self.note_ddl_ok(said, (job.on_database, begun), sql);
         }
@@ -309,6 +311,24 @@ impl Change<'_> {
         };
         self.propose(note).await?;
         Ok(true)
+    }
+
+    /// "at row 2" is one server's number only where a shard has all rows.
+    fn name_shard_of_rows(&self, job: &Running, shard: ShardId, answer: &mut Answer) {
+        let catalog = self.worker.catalog();
+        let mut tables = job
+            .objects
+            .iter()
+            .filter_map(|name| catalog.tables.get(name));
+        if job.shards.len() < 2 || !tables.any(|t| t.sharding().is_some()) {
+            return;
+        }
+        let name = catalog.shard_name(shard);
+        match answer {
+            Ok((_, warnings)) => row_numbers::name_in_warnings(warnings, name),
+            Err(ShardError::Server { err, .. }) => row_numbers::name_in_error(err, name),
+            Err(_) => {}
+        }
     }
 
     /// Rows and texts of the shards add up, but a database is one object on however many shards. All warn of

@@ -9,6 +9,7 @@ mod added;
 mod changed;
 mod changing;
 mod differing;
+mod in_order;
 mod place;
 mod returned;
 mod writer;
@@ -29,7 +30,7 @@ use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::WriteError;
-use router::plan::staged::{StageRoute, StagedEffect};
+use router::plan::staged::{Cascaded, StageRoute, StagedEffect};
 use schema::target::ROW;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use sql::ident::quote_name;
@@ -41,11 +42,11 @@ const SAVEPOINT: &str = "__shardwright_stage";
 /// Runs the statement.
 pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Done {
     leased::check_local_file(s, run)?;
-    let mut reported = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, route, run).await).await;
+    let mut reported = all_or_nothing(s, SAVEPOINT, async |s| to_limit(s, route, run).await).await;
     if route.staged.ignores && reported.as_ref().is_err_and(differing::is_duplicate) {
         // A row that was not copied is in the way of one that IGNORE would leave as it is.
         let whole = route.with_whole_targets();
-        let again = all_or_nothing(s, SAVEPOINT, async |s| on_copies(s, &whole, run).await);
+        let again = all_or_nothing(s, SAVEPOINT, async |s| to_limit(s, &whole, run).await);
         reported = Box::pin(again).await;
     }
     let reported = reported.map_err(|stop| differing::unless_ignored(&route.staged, stop))?;
@@ -73,7 +74,25 @@ pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Do
     Ok(outcome)
 }
 
-async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<Reported, Stop> {
+/// Where a cascade has taken rows of a DELETE with LIMIT, a server goes on to as many others.
+async fn to_limit(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<Reported, Stop> {
+    let mut reported = on_copies(s, route, run, u64::MAX).await?;
+    while reported.cascaded > 0 && route.staged.order.cascaded == Cascaded::Replaced {
+        let further = Box::pin(on_copies(s, route, run, reported.cascaded)).await?;
+        reported.ok.affected_rows += further.ok.affected_rows;
+        reported.bytes += further.bytes;
+        reported.cascaded = further.cascaded;
+    }
+    Ok(reported)
+}
+
+/// No more than `rows_max` of the rows that go from the copies go from the shards.
+async fn on_copies(
+    s: &mut Session,
+    route: &StageRoute,
+    run: Run<'_>,
+    rows_max: u64,
+) -> Result<Reported, Stop> {
     check_read_only(s, route).await?;
     let mut scratch = Scratch::open(s, route.copies.scratch, run.plan.traits).await?;
     let (bytes, changing) = stand_ins(s, &mut scratch, route, run).await?;
@@ -88,6 +107,7 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
         ok,
         diagnostics,
         bytes,
+        cascaded: 0,
         scratch: None,
     };
     let settings = copying(&s.worker);
@@ -95,9 +115,10 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
     for one in &changing {
         match &route.staged.effect {
             StagedEffect::Changed => {
-                let written = changed::write(s, &mut scratch, one, run).await;
+                let order = (&route.staged.order, rows_max);
+                let written = changed::write(s, &mut scratch, one, order, run).await;
                 // What cannot be taken back is not tried again.
-                written.map_err(|stop| {
+                reported.cascaded += written.map_err(|stop| {
                     match changing.iter().all(|c| c.target.is_transactional) {
                         true => stop,
                         false => differing::unless_ignored(&route.staged, stop),
@@ -109,6 +130,8 @@ async fn on_copies(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<
             }
         }
     }
+    let affected = &mut reported.ok.affected_rows;
+    *affected = rows_max.min(*affected).saturating_sub(reported.cascaded);
     let returned = match (&route.staged.effect, changing.first()) {
         (StagedEffect::Added(added), Some(one)) => returned::request(one, added, run),
         _ if route.staged.returning => {
@@ -199,7 +222,7 @@ async fn stand_ins(
             };
             let copied = match staged.effect {
                 StagedEffect::Changed => {
-                    changed::keep_before(scratch, &name, &target).await?;
+                    changed::keep_before(scratch, &name, &target, &staged.order).await?;
                     0
                 }
                 StagedEffect::Added(_) => last_row(scratch, &name).await?,
@@ -210,6 +233,7 @@ async fn stand_ins(
                 copied,
             });
         }
+        changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
         Ok((filled.bytes, changing))
     };
     unless_ended(worker, &s.io, &client.info, work).await?

@@ -77,6 +77,11 @@ impl Write {
         row_numbers::put_right(text, self.rows.get(n)?)
     }
 
+    /// True if each shard goes through rows of its own, and counts them.
+    fn counts_by_shard(&self) -> bool {
+        self.rows.is_empty() && !self.replicated
+    }
+
     pub(super) fn shards(&self) -> impl Iterator<Item = ShardId> {
         self.parts.iter().map(|(shard, _)| *shard)
     }
@@ -229,6 +234,9 @@ async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Sto
             Ok(Ok(mut answer)) => {
                 if let Some(err) = &mut answer.err {
                     let row = write.put_right(answers.len(), &mut err.message);
+                    if write.counts_by_shard() {
+                        row_numbers::name_in_error(err, s.worker.catalog().shard_name(*shard));
+                    }
                     // One server would have stopped at the first.
                     let is_first = row.is_some_and(|row| first_row.is_some_and(|f| row < f));
                     if failed.is_none() || is_first {
@@ -281,6 +289,9 @@ async fn warnings(
             let mut said = diagnostics::fetch(branch.conn()?).await?;
             for (_, _, text) in &mut said.conditions {
                 write.put_right(n, text);
+            }
+            if write.counts_by_shard() {
+                row_numbers::name_in_warnings(&mut said, s.worker.catalog().shard_name(shard));
             }
             out.add(said);
             if write.replicated {

@@ -1,7 +1,10 @@
 //! Writes that no shard can do with its own rows alone: the statement runs on copies of the rows that it may
 //! use, and what it changed there is then changed on the shards.
 
+mod order;
 mod triggers;
+
+pub use order::{Cascaded, ChangeOrder};
 
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -40,6 +43,8 @@ pub struct Staged {
     pub returning: bool,
     /// UPDATE IGNORE or DELETE IGNORE.
     pub ignores: bool,
+    /// Of an UPDATE or DELETE.
+    pub order: ChangeOrder,
 }
 
 /// How the rows of a target change.
@@ -198,8 +203,10 @@ impl Read<'_> {
 
     /// The rows that went are read by the same statement once more, from them alone: it must find each again.
     fn check_change(self, analysis: Option<&Analysis<'_>>, why: &str) -> Result<Staged, Refusal> {
+        let mut targets = self.targets(analysis);
         let staged = Staged {
-            targets: self.targets(analysis),
+            order: self.change_order(analysis, &mut targets),
+            targets,
             effect: StagedEffect::Changed,
             returning: self.has_word(b"RETURNING"),
             ignores: self
@@ -306,6 +313,7 @@ impl Read<'_> {
             }),
             returning: false,
             ignores: false,
+            order: ChangeOrder::default(),
         };
         let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
         let why = match insert.source {
@@ -364,6 +372,7 @@ impl Read<'_> {
             }),
             returning: false,
             ignores: false,
+            order: ChangeOrder::default(),
         };
         let why = "its rows go to several shards".to_string();
         let together = self.staged(computed, Vec::new(), None, why, staged)?;

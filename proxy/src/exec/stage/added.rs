@@ -64,6 +64,7 @@ pub(super) async fn write(
     let counted = counted(run.catalog, &one.table);
     let options = Options {
         counted,
+        is_split: one.table.sharding().is_some(),
         duplicates: match added.ignore {
             true => Duplicates::Ignored,
             false => Duplicates::Changed,

@@ -1,6 +1,7 @@
 //! Rows that an UPDATE or DELETE changed on the copies are changed on their shards.
 
 use super::changing::{Changing, counted};
+use super::in_order::{cascaded, sorted_by};
 use super::place::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Statement, Writer};
 use crate::exec::Run;
@@ -12,6 +13,7 @@ use crate::session::{Session, Stop};
 use catalog::{Catalog, SameName, Table, TableName};
 use errors::WriteError;
 use router::plan::gather::as_bytes::AsBytes;
+use router::plan::staged::ChangeOrder;
 use schema::target::{ROW, TargetShadow};
 use shard::{Batch, StreamEnd};
 use sql::ident::quote_name;
@@ -37,13 +39,20 @@ pub(super) async fn keep_before(
     scratch: &mut Scratch,
     name: &TableName,
     target: &TargetShadow,
+    order: &ChangeOrder,
 ) -> Result<(), Stop> {
     if target.primary.is_empty() {
         let table = name.to_string();
         return Err(WriteError::StagedWithoutKey { table }.into());
     }
     let row = quote_name(ROW);
-    let columns: Vec<String> = target.columns.iter().map(|c| quote_name(c)).collect();
+    let mut columns: Vec<String> = target.columns.iter().map(|c| quote_name(c)).collect();
+    // Those that a server computes may sort the rows too.
+    for column in order.columns.iter().map(|(c, _)| quote_name(c)) {
+        if !columns.contains(&column) {
+            columns.push(column);
+        }
+    }
     let (before, columns) = (before(name), columns.join(", "));
     let sql = format!(
         "CREATE TEMPORARY TABLE {} (PRIMARY KEY ({row})) ENGINE=InnoDB SELECT {columns}, {row} FROM {}",
@@ -168,15 +177,20 @@ struct Changes<'a, 's> {
     expected: [u64; 3],
     /// Some rows go and come again.
     moves: bool,
+    order: &'a ChangeOrder,
+    /// How many more rows may go.
+    rows_left: u64,
 }
 
-/// Changes the rows on their shards.
+/// Changes the rows on their shards, of those that go the first `rows_max`. Returns how many of these a
+/// cascade has taken before their turn.
 pub(super) async fn write(
     s: &mut Session,
     scratch: &mut Scratch,
     one: &Changing,
+    (order, rows_max): (&ChangeOrder, u64),
     run: Run<'_>,
-) -> Result<(), Stop> {
+) -> Result<u64, Stop> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
     let mut triggers = one.table.definition.triggers.iter();
@@ -191,26 +205,32 @@ pub(super) async fn write(
         counted: counted(run.catalog, &one.table),
         ..Default::default()
     };
-    let statements = statements(&one.table, &one.target);
+    let judge = Judge::new(run.catalog, one);
+    let mut statements = statements(&one.table, &one.target);
+    let sorted = sorted_by(order, &one.target, "");
+    if judge.referred_by.is_some() && !sorted.is_empty() {
+        // A list of keys has no order.
+        let clause = format!(" ORDER BY {}", sorted.join(", "));
+        statements[DELETE].tail.extend(clause.bytes());
+    }
     let mut changes = Changes {
-        judge: Judge::new(run.catalog, one),
+        judge,
         catalog: run.catalog,
         writer: Writer::new(sources, statements, options),
         explicit_ids: worker.shared.config.explicit_ids,
         expected: [0; 3],
         moves: false,
+        order,
+        rows_left: rows_max,
     };
     let work = async {
         let done = changes.all(scratch).await;
         let sums = changes.writer.end(done).await?;
         // A row that is rewritten counts twice.
-        let found = [
-            sums[DELETE].affected,
-            sums[REWRITE].affected / 2,
-            sums[INSERT].affected,
-        ];
-        match found == changes.expected {
-            true => Ok(()),
+        let found = [sums[REWRITE].affected / 2, sums[INSERT].affected];
+        let expected = changes.expected;
+        match found == [expected[REWRITE], expected[INSERT]] {
+            true => cascaded(order, &one.table, (expected[DELETE], sums[DELETE].affected)),
             false => {
                 let table = one.table.name.to_string();
                 Err(WriteError::StagedLost { table }.into())
@@ -234,7 +254,7 @@ impl Changes<'_, '_> {
 
     /// Goes through the rows: those that go or change, or (`again`) those that come again.
     async fn pass(&mut self, scratch: &mut Scratch, again: bool) -> Result<(), Stop> {
-        let select = differences(self.judge.table, self.judge.target);
+        let select = differences(self.judge.table, self.judge.target, self.order);
         let conn = scratch.conn()?;
         let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
         let width = self.judge.target.columns.len();
@@ -245,7 +265,15 @@ impl Changes<'_, '_> {
             let is_there = mark.first().is_some_and(|m| m.1.is_some());
             match (self.judge.fate(old, new, is_there), again) {
                 (Fate::Same, _) | (Fate::Gone | Fate::Changed, true) => {}
-                (Fate::Gone, false) => self.put(DELETE, old).await?,
+                (Fate::Gone, false) if self.rows_left == 0 => {}
+                (Fate::Gone, false) if self.order.is_missed && self.expected[DELETE] > 0 => {
+                    let table = self.judge.table.name.to_string();
+                    return Err(WriteError::StagedOrder { table }.into());
+                }
+                (Fate::Gone, false) => {
+                    self.rows_left -= 1;
+                    self.put(DELETE, old).await?;
+                }
                 (Fate::Changed, false) => self.put(REWRITE, new).await?,
                 (Fate::Moved, false) => {
                     self.judge.check(old, new, self.explicit_ids)?;
@@ -281,15 +309,18 @@ impl Changes<'_, '_> {
 }
 
 /// Each row as it was, the number that it still has, and the row as it is.
-fn differences(table: &Table, target: &TargetShadow) -> String {
+fn differences(table: &Table, target: &TargetShadow, order: &ChangeOrder) -> String {
     let (name, row, as_bytes) = (&table.name, quote_name(ROW), AsBytes::of(table));
     let of = |alias: &str| as_bytes.select_list(alias, &target.columns);
+    let mut sorted = sorted_by(order, target, "b.");
+    sorted.push(format!("b.{row}"));
     format!(
-        "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY b.{row}",
+        "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY {}",
         of("b."),
         of("a."),
         quoted(&before(name)),
-        quoted(name)
+        quoted(name),
+        sorted.join(", ")
     )
 }
 

@@ -23,6 +23,8 @@ pub(super) struct Reported {
     /// LAST_INSERT_ID(), if the statement changes it.
     pub insert_id: Option<u64>,
     pub bytes: usize,
+    /// Rows that a cascade took before their turn came, and that do not count.
+    pub cascaded: u64,
     /// With the rows that the client gets, and what reads them.
     pub scratch: Option<(Scratch, Request)>,
 }

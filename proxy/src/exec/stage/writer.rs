@@ -2,13 +2,14 @@
 
 use crate::exec::bound::Bound;
 use crate::exec::gather::source::Sources;
+use crate::exec::row_numbers;
 use crate::exec::streams::ServerConns;
 use crate::exec::write::{Duplicates, add_info, one_row};
 use crate::session::Stop;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
 use catalog::ShardId;
-use shard::Batch;
+use shard::{Batch, ShardError};
 use wire::reply::OkPacket;
 
 /// One kind of statement.
@@ -52,6 +53,8 @@ struct Lane {
 pub(super) struct Options<'s> {
     /// Only what this shard says counts: the others do the same.
     pub counted: Option<ShardId>,
+    /// Each shard gets other rows, and counts them by itself in errors and warnings.
+    pub is_split: bool,
     /// What counts as a duplicate.
     pub duplicates: Duplicates,
     /// NOW() of all shards.
@@ -64,6 +67,7 @@ impl Default for Options<'_> {
     fn default() -> Self {
         Self {
             counted: None,
+            is_split: false,
             duplicates: Duplicates::Changed,
             clock: None,
             behind: None,
@@ -157,19 +161,28 @@ impl<'s> Writer<'s> {
     async fn settle(&mut self, at: usize) -> Result<(), Stop> {
         let shard = self.lanes[at].shard;
         let counts = self.counts(shard);
+        let catalog = self.worker().catalog();
+        let named = self.options.is_split.then(|| catalog.shard_name(shard));
         let batches = self.lanes[at].batches.iter_mut();
         for (batch, sum) in batches.zip(&mut self.sums) {
             if !batch.is_on_its_way() {
                 continue;
             }
             let conn = self.sources.server_conn(shard)?;
-            let reported = batch.finish(conn).await?;
-            let Some(ok) = reported.filter(|_| counts) else {
+            let mut reported = batch.finish(conn).await;
+            if let (Err(ShardError::Server { err, .. }), Some(name)) = (&mut reported, named) {
+                row_numbers::name_in_error(err, name);
+            }
+            let Some(ok) = reported?.filter(|_| counts) else {
                 continue;
             };
             sum.add(&ok, self.options.duplicates);
             if ok.warnings > 0 {
-                sum.diagnostics.add(diagnostics::fetch(conn).await?);
+                let mut said = diagnostics::fetch(conn).await?;
+                if let Some(name) = named {
+                    row_numbers::name_in_warnings(&mut said, name);
+                }
+                sum.diagnostics.add(said);
             }
         }
         Ok(())

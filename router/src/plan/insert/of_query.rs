@@ -19,6 +19,8 @@ struct OfQuery {
     tokens: TokenRange,
     table: Option<String>,
     name: String,
+    /// It stands in DEFAULT(), which wants no value of a row.
+    in_default: bool,
 }
 
 /// Where such columns stand, in order, each with what takes its place.
@@ -29,9 +31,13 @@ pub(in crate::plan) fn columns_of_query(
 ) -> Result<Vec<(TokenRange, String)>, Refusal> {
     let replaced = |column: OfQuery| {
         let inserted = analysis.and_then(|a| inserted_as(a, (insert, table), &column));
-        let Some(inserted) = inserted else {
-            let of = column.table.map(|t| t + ".").unwrap_or_default();
-            let (column, table) = (of + &column.name, table.name.to_string());
+        let Some(inserted) = inserted.filter(|_| !column.in_default) else {
+            let name = column.table.map(|t| t + ".").unwrap_or_default() + &column.name;
+            let column = match column.in_default {
+                true => format!("DEFAULT({name})"),
+                false => name,
+            };
+            let table = table.name.to_string();
             return Err(InsertError::DuplicateFromSource { column, table }.into());
         };
         Ok((column.tokens, format!(" VALUES({}) ", quote_name(inserted))))
@@ -71,7 +77,15 @@ fn named(
         let own = name(at).filter(|_| !is_part)?;
         let (start, of) = match is_dot(at - 1) {
             true => {
-                let of = name(at - 2).filter(|of| !of.is_name(&table.name.table))?;
+                let of = name(at - 2)?;
+                let database = name(at - 4).filter(|_| is_dot(at - 3));
+                // A table of the query may be called like the one that is written.
+                let is_written = of.is_name(&table.name.table)
+                    && database.is_none_or(|d| d == table.name.database)
+                    && (table.has_column(&own) || !is_of_query(&own));
+                if is_written {
+                    return None;
+                }
                 (if is_dot(at - 3) { at - 4 } else { at - 2 }, Some(of))
             }
             false => {
@@ -84,7 +98,12 @@ fn named(
                     .then_some((at, None))?
             }
         };
+        let is_in = |function: &[u8]| {
+            kind(start - 1) == Some(TokenKind::Op(Op::LParen))
+                && is_word(read.text, read.tokens[start - 2], function)
+        };
         Some(OfQuery {
+            in_default: is_in(b"DEFAULT"),
             tokens: TokenRange::new(start as u32, at as u32 + 1),
             table: of,
             name: own,
