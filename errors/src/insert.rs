@@ -35,7 +35,8 @@ area! {
         "Table {table} has no partition for value {values}; add one to its sharding rule or give the \
          list a DEFAULT partition";
 
-    /// The row would have to move to another shard.
+    /// The row would have to move to another shard. That is done in tables with a primary key and without
+    /// AUTO_INCREMENT or triggers, for statements without IGNORE, RETURNING or LAST_INSERT_ID(x).
     DuplicateKeyUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ON DUPLICATE KEY UPDATE of the sharding key column {column} of {table} is not supported; \
          delete the row and insert it again";

@@ -440,6 +440,30 @@ async fn columns_of_the_query_in_on_duplicate_key_update_agree() {
 }
 
 #[tokio::test]
+async fn duplicates_that_get_another_key_move() {
+    let mut p = Pair::new("upsert").await;
+    p.corpus(include_str!("../compare/upsert.sql")).await;
+    let sql = "INSERT INTO t (v, id) VALUES (?, ?), (?, ?) ON DUPLICATE KEY UPDATE id = id + ?";
+    let values = || Params::from((1, 3, 2, 900, 1000));
+    let ours = see(&mut p.ours, sql, true, values(), false).await;
+    assert_eq!(ours, see(&mut p.theirs, sql, true, values(), false).await);
+    p.read("SELECT * FROM t ORDER BY id").await;
+    p.check(50);
+
+    // Rows with other keys are neither copied nor locked.
+    let mut other = connect(shared().port).await;
+    let hold = "BEGIN; UPDATE upsert.t SET v = 1 WHERE id = 101; UPDATE upsert.u SET m = 8 WHERE k = 'b' AND id = 9";
+    other.query_drop(hold).await.unwrap();
+    for sql in [
+        "SET innodb_lock_wait_timeout = 1",
+        "INSERT INTO t (id) VALUES (900) ON DUPLICATE KEY UPDATE id = 901",
+        "INSERT INTO u VALUES ('d', 1, 1) ON DUPLICATE KEY UPDATE k = 'z'",
+    ] {
+        p.ours.query_drop(sql).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn triggers_that_stay_on_their_shard_agree() {
     let mut p = Pair::new("with_triggers").await;
     p.corpus(include_str!("../compare/triggers.sql")).await;

@@ -96,7 +96,7 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
             "s.v",
         ),
         (
-            "INSERT INTO t SELECT id, v FROM s ON DUPLICATE KEY UPDATE id = 5",
+            "INSERT IGNORE INTO t SELECT id, v FROM s ON DUPLICATE KEY UPDATE id = 5",
             "sharding key",
         ),
         (

@@ -100,7 +100,11 @@ async fn on_copies(
         true => load(s, &mut scratch, run).await,
         false => answer(s, &mut scratch, run).await,
     };
-    let (ok, diagnostics) = differing::unless_for_trigger(&route.staged, answered)?;
+    let (mut ok, diagnostics) = differing::unless_for_trigger(&route.staged, answered)?;
+    if route.staged.upsert.is_some() {
+        // It is the number of a row of the stand-in.
+        ok.last_insert_id = 0;
+    }
     let set_by_expression = run.plan.traits.sets_last_insert_id && ok.last_insert_id != 0;
     let mut reported = Reported {
         insert_id: set_by_expression.then_some(ok.last_insert_id),
@@ -115,8 +119,8 @@ async fn on_copies(
     for one in &changing {
         match &route.staged.effect {
             StagedEffect::Changed => {
-                let order = (&route.staged.order, rows_max);
-                let written = changed::write(s, &mut scratch, one, order, run).await;
+                let staged = (&route.staged, rows_max);
+                let written = changed::write(s, &mut scratch, one, staged, run).await;
                 // What cannot be taken back is not tried again.
                 reported.cascaded += written.map_err(|stop| {
                     match changing.iter().all(|c| c.target.is_transactional) {
@@ -220,12 +224,13 @@ async fn stand_ins(
             let Some(table) = staged.targets.iter().find(|t| t.name == name) else {
                 continue;
             };
-            let copied = match staged.effect {
-                StagedEffect::Changed => {
-                    changed::keep_before(scratch, &name, &target, &staged.order).await?;
-                    0
-                }
-                StagedEffect::Added(_) => last_row(scratch, &name).await?,
+            let changes = staged.effect == StagedEffect::Changed;
+            if changes {
+                changed::keep_before(scratch, &name, &target, &staged.order).await?;
+            }
+            let copied = match changes && staged.upsert.is_none() {
+                true => 0,
+                false => last_row(scratch, &name).await?,
             };
             changing.push(Changing {
                 table: table.clone(),

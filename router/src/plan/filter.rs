@@ -33,6 +33,21 @@ impl FilterText {
         (is_usable(r, args) && (args.utf8 || out.text.is_ascii())).then_some(out)
     }
 
+    /// `column = value`, for a value that stands in the statement.
+    pub(super) fn equal(
+        column: &str,
+        (source, tokens): (Source, TokenRange),
+        kind: ComparedKind,
+        args: &Args<'_>,
+    ) -> Option<Self> {
+        let mut out = Self::plain(quote_name(column) + " = ");
+        out.excerpt(tokens, args);
+        if let Source::Param(n) = source {
+            out.params.push(n);
+        }
+        (fits(source, kind, args) && (args.utf8 || out.text.is_ascii())).then_some(out)
+    }
+
     /// Conditions with an operator between them; `None` if there are none.
     pub(super) fn joined(mut all: Vec<Self>, operator: &str) -> Option<Self> {
         if all.len() < 2 {

@@ -305,7 +305,12 @@ impl Forward {
         match self.together.as_ref().map(|t| &t.gather) {
             Some(Ok(_)) if cx.session.cursor && staged.is_none() => Err(ReadError::Cursor.into()),
             Some(Ok(gather)) => {
-                let copies = gather.route(cx)?;
+                let mut copies = gather.route(cx)?;
+                if let Some((upsert, table)) =
+                    staged.and_then(|s| s.upsert.as_ref().zip(s.targets.first()))
+                {
+                    upsert.narrow(&mut copies, table, &cx.args);
+                }
                 Ok(match staged.cloned() {
                     Some(staged) => Operator::Stage(Box::new(StageRoute { copies, staged })),
                     None => Operator::Gather(Box::new(copies)),

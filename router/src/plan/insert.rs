@@ -57,6 +57,9 @@ pub(super) fn plan(read: Read<'_>, insert: &Insert) -> Result<Plan, Refusal> {
     if let Placement::Single(s) | Placement::View(s) = table.placement {
         return single(read, s, table, insert);
     }
+    if read.moves_duplicates(insert, table) {
+        return read.staged_upsert(insert, table);
+    }
     let has_query = matches!(insert.source, Rows::Select(_)) || reads_rows(read.text, read.tokens);
     let differs = read.traits.non_deterministic && table.sharding().is_none();
     // What was assigned on the way nobody says with the rows.

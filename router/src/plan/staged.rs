@@ -3,8 +3,10 @@
 
 mod order;
 mod triggers;
+mod upsert;
 
 pub use order::{Cascaded, ChangeOrder};
+pub use upsert::Upsert;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -45,6 +47,8 @@ pub struct Staged {
     pub ignores: bool,
     /// Of an UPDATE or DELETE.
     pub order: ChangeOrder,
+    /// It is an INSERT that changes rows as an UPDATE does, besides adding others.
+    pub upsert: Option<Upsert>,
 }
 
 /// How the rows of a target change.
@@ -207,6 +211,7 @@ impl Read<'_> {
         let staged = Staged {
             order: self.change_order(analysis, &mut targets),
             targets,
+            upsert: None,
             effect: StagedEffect::Changed,
             returning: self.has_word(b"RETURNING"),
             ignores: self
@@ -314,6 +319,7 @@ impl Read<'_> {
             returning: false,
             ignores: false,
             order: ChangeOrder::default(),
+            upsert: None,
         };
         let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
         let why = match insert.source {
@@ -373,6 +379,7 @@ impl Read<'_> {
             returning: false,
             ignores: false,
             order: ChangeOrder::default(),
+            upsert: None,
         };
         let why = "its rows go to several shards".to_string();
         let together = self.staged(computed, Vec::new(), None, why, staged)?;

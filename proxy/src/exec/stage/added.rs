@@ -1,6 +1,6 @@
 //! Rows that an INSERT or REPLACE added to the stand-in are inserted on their shards.
 
-use super::changing::{Changing, Reported, counted};
+use super::changing::{Changing, Reported, counted, new_rows};
 use super::place::{Cell, cells, put_row, shards_of};
 use super::returned;
 use super::writer::{Options, Statement, Sum, Writer};
@@ -14,7 +14,6 @@ use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
 use errors::InsertError;
 use router::args::ParamRef;
-use router::plan::gather::as_bytes::AsBytes;
 use router::plan::staged::Added;
 use schema::target::ROW;
 use shard::StreamEnd;
@@ -134,13 +133,8 @@ async fn rows(
     ids: &mut Option<Ids>,
     writer: &mut Writer<'_>,
 ) -> Result<(), Stop> {
-    let (columns, row) = (&one.target.columns, quote_name(ROW));
-    let select = format!(
-        "SELECT {} FROM {} WHERE {row} > {} ORDER BY {row}",
-        AsBytes::of(&one.table).select_list("", columns),
-        quoted(&one.table.name),
-        one.copied
-    );
+    let columns = &one.target.columns;
+    let select = new_rows(&one.table, &one.target, one.copied);
     let conn = scratch.conn()?;
     let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
     let mut id_column = None;

@@ -1,6 +1,6 @@
 //! Rows that an UPDATE or DELETE changed on the copies are changed on their shards.
 
-use super::changing::{Changing, counted};
+use super::changing::{Changing, counted, new_rows};
 use super::in_order::{cascaded, sorted_by};
 use super::place::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Statement, Writer};
@@ -13,7 +13,7 @@ use crate::session::{Session, Stop};
 use catalog::{Catalog, SameName, Table, TableName};
 use errors::WriteError;
 use router::plan::gather::as_bytes::AsBytes;
-use router::plan::staged::ChangeOrder;
+use router::plan::staged::{ChangeOrder, Staged};
 use schema::target::{ROW, TargetShadow};
 use shard::{Batch, StreamEnd};
 use sql::ident::quote_name;
@@ -180,6 +180,8 @@ struct Changes<'a, 's> {
     order: &'a ChangeOrder,
     /// How many more rows may go.
     rows_left: u64,
+    /// Rows with numbers above this one are new.
+    new_behind: Option<u64>,
 }
 
 /// Changes the rows on their shards, of those that go the first `rows_max`. Returns how many of these a
@@ -188,7 +190,7 @@ pub(super) async fn write(
     s: &mut Session,
     scratch: &mut Scratch,
     one: &Changing,
-    (order, rows_max): (&ChangeOrder, u64),
+    (staged, rows_max): (&Staged, u64),
     run: Run<'_>,
 ) -> Result<u64, Stop> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
@@ -205,7 +207,7 @@ pub(super) async fn write(
         counted: counted(run.catalog, &one.table),
         ..Default::default()
     };
-    let judge = Judge::new(run.catalog, one);
+    let (judge, order) = (Judge::new(run.catalog, one), &staged.order);
     let mut statements = statements(&one.table, &one.target);
     let sorted = sorted_by(order, &one.target, "");
     if judge.referred_by.is_some() && !sorted.is_empty() {
@@ -222,6 +224,7 @@ pub(super) async fn write(
         moves: false,
         order,
         rows_left: rows_max,
+        new_behind: staged.upsert.as_ref().map(|_| one.copied),
     };
     let work = async {
         let done = changes.all(scratch).await;
@@ -249,7 +252,25 @@ impl Changes<'_, '_> {
             self.pass(scratch, true).await?;
             self.writer.flush().await?;
         }
+        if let Some(copied) = self.new_behind {
+            self.add_new(scratch, copied).await?;
+            self.writer.flush().await?;
+        }
         Ok(())
+    }
+
+    async fn add_new(&mut self, scratch: &mut Scratch, copied: u64) -> Result<(), Stop> {
+        let select = new_rows(self.judge.table, self.judge.target, copied);
+        let conn = scratch.conn()?;
+        let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
+        while rows.next(conn).await? {
+            let cells = cells(&rows).map_err(|e| conn.broken(e))?;
+            self.put(INSERT, &cells).await?;
+        }
+        match rows.end() {
+            Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+            _ => Ok(()),
+        }
     }
 
     /// Goes through the rows: those that go or change, or (`again`) those that come again.

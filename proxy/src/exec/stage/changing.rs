@@ -1,10 +1,12 @@
 //! The tables that a write on copies changes, and what its client gets.
 
-use crate::exec::gather::scratch::Scratch;
+use crate::exec::gather::scratch::{Scratch, quoted};
 use crate::exec::request::Request;
 use crate::session::diagnostics::Diagnostics;
 use catalog::{Catalog, Placement, ShardId, Table};
-use schema::target::TargetShadow;
+use router::plan::gather::as_bytes::AsBytes;
+use schema::target::{ROW, TargetShadow};
+use sql::ident::quote_name;
 use std::sync::Arc;
 use wire::reply::OkPacket;
 
@@ -34,4 +36,14 @@ pub(super) fn counted(catalog: &Catalog, table: &Table) -> Option<ShardId> {
     let is_reference = table.placement == Placement::Reference;
     let first = catalog.shards.keys().next().copied();
     first.filter(|_| is_reference)
+}
+
+/// What reads the rows that came to a stand-in behind number `copied`, in their order.
+pub(super) fn new_rows(table: &Table, target: &TargetShadow, copied: u64) -> String {
+    let row = quote_name(ROW);
+    format!(
+        "SELECT {} FROM {} WHERE {row} > {copied} ORDER BY {row}",
+        AsBytes::of(table).select_list("", &target.columns),
+        quoted(&table.name)
+    )
 }
