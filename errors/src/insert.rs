@@ -35,11 +35,11 @@ area! {
         "Table {table} has no partition for value {values}; add one to its sharding rule or give the \
          list a DEFAULT partition";
 
-    /// The row would have to move to another shard. That is done in tables with a primary key and without
-    /// AUTO_INCREMENT or triggers, for statements without IGNORE, RETURNING or LAST_INSERT_ID(x).
+    /// The row would have to move to another shard, which is done on copies of it. These give no ids (nor
+    /// LAST_INSERT_ID(x)), and have neither triggers nor foreign keys.
     DuplicateKeyUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ON DUPLICATE KEY UPDATE of the sharding key column {column} of {table} is not supported; \
-         delete the row and insert it again";
+        "ON DUPLICATE KEY UPDATE of the sharding key column {column} of {table} is not supported with \
+         IGNORE, RETURNING, AUTO_INCREMENT or triggers, or without a primary key; use UPDATE for it";
 
     /// Ids of tables on several shards are drawn by the proxy, which must know which rows need one.
     OddId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:

@@ -452,7 +452,8 @@ async fn duplicates_that_get_another_key_move() {
 
     // Rows with other keys are neither copied nor locked.
     let mut other = connect(shared().port).await;
-    let hold = "BEGIN; UPDATE upsert.t SET v = 1 WHERE id = 101; UPDATE upsert.u SET m = 8 WHERE k = 'b' AND id = 9";
+    let hold = "BEGIN; UPDATE upsert.t SET v = 1 WHERE id = 101; \
+                UPDATE upsert.u SET m = 8 WHERE k = 'b' AND id = 9";
     other.query_drop(hold).await.unwrap();
     for sql in [
         "SET innodb_lock_wait_timeout = 1",

@@ -1,5 +1,5 @@
-//! MARIADB_CLIENT_CACHE_METADATA: the count of a result's columns has a byte behind it that says whether their
-//! definitions follow, and they do not where the client has them from the same prepared statement.
+//! MARIADB_CLIENT_CACHE_METADATA: the count of a result's columns has a byte behind it that says whether
+//! their definitions follow, and they do not where the client has them from the same prepared statement.
 //!
 //! Answers are made without it, and rewritten on their way out. Source: MariaDB "Result Set Packets", and
 //! `should_send_column_info` of its protocol.cc.

@@ -40,8 +40,8 @@ const OFFERED: u64 = CLIENT_MYSQL
     | CLIENT_SESSION_TRACK
     | CLIENT_DEPRECATE_EOF;
 
-/// Flags of MariaDB's own that it offers where the shards are MariaDB. No server owes reports of progress, and
-/// the proxy sends none.
+/// Flags of MariaDB's own that it offers where the shards are MariaDB. No server owes reports of progress,
+/// and the proxy sends none.
 const OFFERED_MARIADB: u64 = MARIADB_CLIENT_PROGRESS
     | MARIADB_CLIENT_STMT_BULK_OPERATIONS
     | MARIADB_CLIENT_EXTENDED_METADATA
@@ -140,12 +140,7 @@ pub(crate) async fn log_in(
         ..Default::default()
     });
     io.flush().await.map_err(|_| None)?;
-    if io.capabilities & CLIENT_COMPRESS != 0 {
-        io.compress();
-    }
-    if io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0 {
-        io.cache_columns();
-    }
+    io.logged_in();
     let mut attributes = response.attributes.iter();
     let trace = attributes.find(|(name, _)| name == "traceparent");
     Ok(LoggedIn {

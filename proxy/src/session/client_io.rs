@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use wire::cached_columns::{ColumnsFilter, SentColumns};
-use wire::caps::CLIENT_DEPRECATE_EOF;
+use wire::caps::{CLIENT_COMPRESS, CLIENT_DEPRECATE_EOF, MARIADB_CLIENT_CACHE_METADATA};
 use wire::compress::FrameError;
 use wire::compress::{plain_len, put_frames, take_frame};
 use wire::packet::{Front, FrontError, front, put_packet, put_packet_with};
@@ -109,14 +109,11 @@ impl ClientIo {
         }
     }
 
-    /// From now on both directions are compressed.
-    pub(crate) fn compress(&mut self) {
-        self.compression = Some(Box::default());
-    }
-
-    /// From now on results are as a client with MARIADB_CLIENT_CACHE_METADATA reads them.
-    pub(crate) fn cache_columns(&mut self) {
-        self.filter = Some(Box::default());
+    /// From now on packets are compressed, and definitions of columns left out, if the client asked for it.
+    pub(crate) fn logged_in(&mut self) {
+        let has = |flag| self.capabilities & flag != 0;
+        self.compression = has(CLIENT_COMPRESS).then(Box::default);
+        self.filter = has(MARIADB_CLIENT_CACHE_METADATA).then(Box::default);
     }
 
     /// The answer to the next command begins; it has no results unless that is said.
