@@ -39,10 +39,11 @@ area! {
         "Table {table} has no partition for value {values}; add one to its sharding rule or give the \
          list a DEFAULT partition";
 
-    /// The row would have to move to another shard.
+    /// The row would have to move to another shard, which is done on copies of it. These give no ids (nor
+    /// LAST_INSERT_ID(x)), and have neither triggers nor foreign keys.
     DuplicateKeyUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ON DUPLICATE KEY UPDATE of the sharding key column {column} of {table} is not supported; \
-         delete the row and insert it again";
+        "ON DUPLICATE KEY UPDATE of the sharding key column {column} of {table} is not supported with \
+         IGNORE, RETURNING, AUTO_INCREMENT or triggers, or without a primary key; use UPDATE for it";
 
     /// Ids of tables on several shards are drawn by the proxy, which must know which rows need one.
     OddId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:

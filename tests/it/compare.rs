@@ -108,6 +108,15 @@ impl Seen {
 }
 
 impl Seen {
+    /// True for an error "at row 2 of shard s1", which says that one server's number is another.
+    fn counts_rows_of_shard(&self) -> bool {
+        let Seen::Error(_, _, text) = self else {
+            return false;
+        };
+        let row = text.rsplit_once(" at row ");
+        row.is_some_and(|(_, row)| row.contains(" of shard "))
+    }
+
     fn without_keys(&self) -> Seen {
         let mut out = self.clone();
         if let Seen::Answer { columns, .. } = &mut out {
@@ -236,6 +245,10 @@ impl Pair {
             // does the order of a join, which a server chooses by the numbers of rows; copies have fewer.
             (false, _) if sql.contains("FROM (SELECT") || sql.contains("any join order") => {
                 ours.without_keys() == theirs.without_keys()
+            }
+            (false, Seen::Error(code, state, text)) if ours.counts_rows_of_shard() => {
+                let head = |text: &str| text.split(" at row ").next().map(str::to_string);
+                matches!(&ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
             }
             (false, _) => ours == theirs,
         };
@@ -393,6 +406,62 @@ async fn writes_over_several_shards_agree() {
     let mut p = Pair::new("writes").await;
     p.corpus(WRITES).await;
     p.check(150);
+}
+
+#[tokio::test]
+async fn changes_on_copies_keep_their_order() {
+    let mut p = Pair::new("in_order").await;
+    p.corpus(include_str!("../compare/in_order.sql")).await;
+    // The order is not known here, or which rows come back.
+    for sql in [
+        "DELETE FROM tree ORDER BY -id LIMIT 3",
+        "DELETE FROM falls ORDER BY k, id LIMIT 3 RETURNING id",
+        "DELETE FROM falls WHERE k IN (SELECT MIN(k) FROM tree) ORDER BY id LIMIT 3",
+    ] {
+        let (code, text) = crate::cluster::error_of(&mut p.ours, sql).await;
+        assert!(
+            code == 1235 && text.contains("order of the rows"),
+            "{sql}: {text}"
+        );
+    }
+    p.corpus("SELECT * FROM tree ORDER BY k, id\nSELECT * FROM falls ORDER BY k, id")
+        .await;
+    p.check(50);
+}
+
+#[tokio::test]
+async fn columns_of_the_query_in_on_duplicate_key_update_agree() {
+    let mut p = Pair::new("of_query").await;
+    p.corpus(include_str!("../compare/of_query.sql")).await;
+    let sql = "INSERT INTO t SELECT id, a FROM s ON DUPLICATE KEY UPDATE v = DEFAULT(a)";
+    let (code, text) = crate::cluster::error_of(&mut p.ours, sql).await;
+    assert!(code == 1235 && text.contains("DEFAULT(a)"), "{text}");
+    p.check(20);
+}
+
+#[tokio::test]
+async fn duplicates_that_get_another_key_move() {
+    let mut p = Pair::new("upsert").await;
+    p.corpus(include_str!("../compare/upsert.sql")).await;
+    let sql = "INSERT INTO t (v, id) VALUES (?, ?), (?, ?) ON DUPLICATE KEY UPDATE id = id + ?";
+    let values = || Params::from((1, 3, 2, 900, 1000));
+    let ours = see(&mut p.ours, sql, true, values(), false).await;
+    assert_eq!(ours, see(&mut p.theirs, sql, true, values(), false).await);
+    p.read("SELECT * FROM t ORDER BY id").await;
+    p.check(50);
+
+    // Rows with other keys are neither copied nor locked.
+    let mut other = connect(shared().port).await;
+    let hold = "BEGIN; UPDATE upsert.t SET v = 1 WHERE id = 101; \
+                UPDATE upsert.u SET m = 8 WHERE k = 'b' AND id = 9";
+    other.query_drop(hold).await.unwrap();
+    for sql in [
+        "SET innodb_lock_wait_timeout = 1",
+        "INSERT INTO t (id) VALUES (900) ON DUPLICATE KEY UPDATE id = 901",
+        "INSERT INTO u VALUES ('d', 1, 1) ON DUPLICATE KEY UPDATE k = 'z'",
+    ] {
+        p.ours.query_drop(sql).await.unwrap();
+    }
 }
 
 #[tokio::test]
