@@ -50,10 +50,14 @@ pub fn is_change(raw: &[u8]) -> bool {
 }
 
 /// True if nothing that is named changed but the database, and that back to what it was: a trigger ran that
-/// is stored in another, or was read by the connection for the first time.
+/// is stored in another, or was read by the connection for the first time. The write guard's set one
+/// variable for their own statements alone, which servers report all the same.
 pub fn is_there_and_back(raw: &[u8], database: Option<&str>) -> bool {
     let back = StateEntry::Database(database.unwrap_or_default().as_bytes());
-    let harmless = |e: &StateEntry<'_>| *e == back || *e == StateEntry::Changed;
+    let harmless = |e: &StateEntry<'_>| match e {
+        StateEntry::Variable(name, _) => *name == b"innodb_snapshot_isolation",
+        _ => *e == back || *e == StateEntry::Changed,
+    };
     entries(raw).is_ok_and(|list| !list.is_empty() && list.iter().all(harmless))
 }
 

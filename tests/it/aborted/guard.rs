@@ -62,6 +62,21 @@ async fn no_kind_of_write_gets_past() {
 }
 
 #[tokio::test]
+async fn who_has_locked_the_table_does_not_get_past() {
+    let [mut a, mut b] = two_sessions("compensating").await;
+    run(&mut a, &BOTH).await;
+    let (error, _) = refused_commit(&mut a, async {
+        let mut second = behind(&mut b, 1).await;
+        let locked = ["LOCK TABLES t WRITE", "INSERT INTO t VALUES (20, 1)"];
+        run(&mut second, &locked).await;
+        assert_eq!(error_of(&mut second, BOTH[2]).await.0, 1205);
+    })
+    .await;
+    assert_eq!(error.0, 1213, "{error:?}");
+    assert_eq!(values(&mut b).await, [0, 0, 1]);
+}
+
+#[tokio::test]
 async fn a_writer_waits_and_goes_on_when_home_commits() {
     let [mut a, mut b] = two_sessions("compensating").await;
     let mut second = behind(&mut a, 1).await;
@@ -202,9 +217,19 @@ async fn without_a_fault_nobody_notices_the_guard() {
     run(&mut a, &transfer).await;
     run(&mut b, &["BEGIN", "SELECT v FROM t WHERE id = 2"]).await;
     comes_to(&mut second, &marks, 0).await;
-    run(&mut b, &[BOTH[2], "COMMIT", BOTH[2]]).await;
-    let sessions: Vec<mysql_async::Row> = b.query("SHOW PROXY SESSIONS").await.unwrap();
-    assert!(!format!("{sessions:?}").contains("stored"), "{sessions:?}");
+    let moves = [
+        "UPDATE t SET id = 20 WHERE id = 2",
+        "UPDATE t SET id = 2 WHERE id = 20",
+    ];
+    run(
+        &mut b,
+        &[&[BOTH[2], "COMMIT", BOTH[2]], &moves[..]].concat(),
+    )
+    .await;
+    let sessions: Vec<mysql_async::Row> = a.query("SHOW PROXY SESSIONS").await.unwrap();
+    let is_b = |s: &&mysql_async::Row| s.get("Id") == Some(b.id());
+    let pinned = sessions.iter().find(is_b).unwrap().get("Pinned");
+    assert_eq!(pinned, Some(String::new()));
 
     // It comes back long after its transaction.
     run(&mut a, &[&transfer[..], &["BEGIN", BOTH[2]]].concat()).await;
@@ -239,9 +264,7 @@ async fn triggers_of_a_version_without_a_guard_are_replaced() {
         let sql = format!("{head} AFTER {event} ON t FOR EACH ROW BEGIN END");
         run(&mut second, &[&sql]).await;
     }
-    for kind in ["TABLE", "PROCEDURE"] {
-        run(&mut second, &[&format!("DROP {kind} {guard}")]).await;
-    }
+    run(&mut second, &[&format!("DROP TABLE {guard}")]).await;
     // With another catalog the proxy looks again.
     run(
         &mut a,

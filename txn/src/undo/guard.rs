@@ -5,7 +5,7 @@
 //! in hand, and waits for word that the transaction stays. That word is a named lock, since nothing else can
 //! be read there that is neither a snapshot nor in somebody's way.
 
-use super::name::{self, DEFINER, GID, UNDOING};
+use super::name::{self, GID, UNDOING};
 use super::table::{UndoTable, literal};
 use super::{column, marks};
 use catalog::definition::{Column, TableDefinition, UniqueKey};
@@ -89,61 +89,55 @@ impl UndoTable {
         format!("DELETE g FROM {guard} AS g FORCE INDEX (gid) WHERE g.gid = {gid}")
     }
 
-    /// What the trigger of an event does for the guard.
-    pub(super) fn guard(&self, event: &str) -> String {
-        let guard = self.guard_name();
-        let of_key = |(n, key): (usize, &GuardedKey)| {
-            let [old, new] =
-                ["OLD", "NEW"].map(|row| format!("CALL {guard}({}); ", key.mark(n, row)));
-            let stays = key.stays();
-            match event {
-                "insert" => new,
-                "delete" => old,
-                _ if n == 0 => format!("{old}IF NOT ({stays}) THEN {new}END IF; "),
-                _ => format!("IF NOT ({stays}) THEN {old}{new}END IF; "),
-            }
+    /// What the trigger of an event does for the guard, on a server with or without the variable
+    /// innodb_snapshot_isolation.
+    pub(super) fn guard(&self, event: &str, has_snapshot_isolation: bool) -> String {
+        let with = |head: &str| -> String {
+            let of_key = |(n, key): (usize, &GuardedKey)| {
+                let [old, new] = ["OLD", "NEW"].map(|row| self.meet(&key.mark(n, row), head));
+                let stays = key.stays();
+                match event {
+                    "insert" => new,
+                    "delete" => old,
+                    _ if n == 0 => format!("{old}IF NOT ({stays}) THEN {new}END IF; "),
+                    _ => format!("IF NOT ({stays}) THEN {old}{new}END IF; "),
+                }
+            };
+            self.guarded.iter().enumerate().map(of_key).collect()
         };
-        let all: String = self.guarded.iter().enumerate().map(of_key).collect();
-        format!("IF {UNDOING} IS NULL THEN {all}END IF; ")
-    }
-
-    /// Makes the procedure that its triggers call with a mark, which has the guard table's name. With its text
-    /// in each trigger, LOCK TABLES takes that table thrice, and MariaDB then refuses to write it (1442).
-    pub(super) fn create_meeting(&self, has_snapshot_isolation: bool) -> String {
         // Marks change after a writer's snapshot although its row does not, which must be no error (1020).
-        let body = match has_snapshot_isolation {
-            true => format!(
-                "IF @@innodb_snapshot_isolation THEN {}ELSE {}END IF; ",
-                self.meet("SET STATEMENT innodb_snapshot_isolation = OFF FOR "),
-                self.meet("")
-            ),
-            false => self.meet(""),
-        };
-        format!(
-            "CREATE DEFINER={DEFINER} PROCEDURE IF NOT EXISTS {}(this BINARY(16)) \
-             IF this IS NOT NULL THEN {body}END IF",
-            self.guard_name()
-        )
+        let isolated = has_snapshot_isolation.then(|| {
+            let all = with("SET STATEMENT innodb_snapshot_isolation = OFF FOR ");
+            format!("{UNDOING} IS NULL AND @@innodb_snapshot_isolation THEN {all}ELSEIF ")
+        });
+        let (isolated, all) = (isolated.unwrap_or_default(), with(""));
+        format!("IF {isolated}{UNDOING} IS NULL THEN {all}END IF; ")
     }
 
     /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
-    /// read would see an old snapshot, and one that locks would lock a gap. `head` precedes statements.
-    fn meet(&self, head: &str) -> String {
+    /// read would see an old snapshot, and one that locks would lock a gap. `head` precedes each statement.
+    ///
+    /// Under LOCK TABLES MariaDB may refuse to write a table that several triggers name (1442). Then the read
+    /// does: nobody else is in the table, and no such transaction can be undone.
+    fn meet(&self, mark: &str, head: &str) -> String {
         let guard = self.guard_name();
         let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
         let error = ClientError::from(TransactionError::RowInDoubt);
         let (code, text) = (error.code(), quote_string(&error.to_string(), false));
         format!(
-            "BEGIN DECLARE CONTINUE HANDLER FOR 1062 BEGIN \
+            "BEGIN DECLARE this BINARY(16) DEFAULT {mark}; \
+             DECLARE EXIT HANDLER FOR 1062, 1442 BEGIN \
              DECLARE holder BINARY(16); DECLARE waited_ms INT DEFAULT 0; \
-             {head}SELECT gid INTO holder FROM {guard} WHERE mark = this FOR UPDATE; \
+             DECLARE EXIT HANDLER FOR NOT FOUND, 1442 BEGIN END; \
+             {head}SELECT gid INTO holder FROM {guard} WHERE mark = this LOCK IN SHARE MODE; \
              IF NOT (holder <=> {GID}) THEN WHILE IS_FREE_LOCK({stays}) DO \
              IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
              SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
              SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; \
-             {head}UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END; \
-             {head}INSERT INTO {guard} VALUES (this, {GID}); \
-             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; END IF; END; ",
+             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; \
+             ELSE {head}UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END IF; END; \
+             IF this IS NOT NULL THEN {head}INSERT INTO {guard} VALUES (this, {GID}); \
+             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; END IF; END IF; END; ",
             code.sqlstate, code.number
         )
     }

@@ -58,11 +58,10 @@ pub(super) fn trigger(table: &TableName, event: &str) -> String {
 }
 
 /// Takes away from the triggers' account what it had because of a table.
-pub(super) fn revoke(table: &TableName) -> [String; 5] {
+pub(super) fn revoke(table: &TableName) -> [String; 4] {
     let changed = quote_qualified(&table.database, &table.table);
     let guard = guard_table(&undo_table(table));
     [
-        format!("REVOKE EXECUTE ON PROCEDURE {guard} FROM {DEFINER}"),
         format!("REVOKE {ON_GUARD} ON {guard} FROM {DEFINER}"),
         format!("REVOKE INSERT ON {} FROM {DEFINER}", undo_table(table)),
         format!("REVOKE SELECT, TRIGGER ON {changed} FROM {DEFINER}"),

@@ -18,8 +18,8 @@ const LOCK_S: u32 = 5;
 const CHECKS_PER_S: u32 = 10;
 /// It gives way when the holder has waited so long for the table: well before that one gives up.
 const GIVE_WAY_MS: u32 = 200;
-/// What REVOKE says where there is nothing to take away: no such account, privilege, table, procedure.
-const NO_GRANT: [u16; 8] = [1133, 1141, 1146, 1147, 1269, 1305, 1403, 3162];
+/// What REVOKE says where there is nothing to take away: no such account, privilege, table.
+const NO_GRANT: [u16; 6] = [1133, 1141, 1146, 1147, 1269, 3162];
 const EVENTS: [&str; 3] = ["insert", "update", "delete"];
 
 /// How it ended that images of a table's rows were to be kept, or not any more.
@@ -96,7 +96,8 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
         Some(Ok(undo)) => undo,
     };
     let there = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
-    let wanted = undo.triggers();
+    let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'").await?;
+    let wanted = undo.triggers(!isolation.is_empty());
     let fits = comment(conn, table).await? == Some(undo.comment());
     // An earlier version made triggers without a guard.
     let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
@@ -112,14 +113,8 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
     if !fits && let Some(why) = remove(conn, table).await? {
         return Ok(Kept::Busy(why));
     }
-    let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb\\_snapshot\\_isolation'").await?;
-    let rest = [undo.create_meeting(!isolation.is_empty()), undo.create()];
-    for sql in undo
-        .create_guard()
-        .into_iter()
-        .chain(rest)
-        .chain(undo.grant())
-    {
+    let tables = undo.create_guard().into_iter().chain([undo.create()]);
+    for sql in tables.chain(undo.grant()) {
         conn.run(&sql).await?;
     }
     for (name, sql) in wanted {
@@ -188,8 +183,6 @@ pub(super) async fn remove(
         }
     }
     let guard = guard_table(&images);
-    conn.run(&format!("DROP PROCEDURE IF EXISTS {guard}"))
-        .await?;
     let sql = format!("DROP TABLE IF EXISTS {guard}, {images}");
     conn.run(&sql).await?;
     Ok(None)

@@ -18,7 +18,7 @@ const EVENTS: [(&str, Images); 3] = [
 impl UndoTable {
     /// Names of the triggers and the statements that make them, in the order in which they are made. Those
     /// that keep images, one for each event, run behind all others, so they see what is stored.
-    pub fn triggers(&self) -> Vec<(String, String)> {
+    pub fn triggers(&self, has_snapshot_isolation: bool) -> Vec<(String, String)> {
         let keeping = EVENTS.map(|(event, images)| {
             let name = name::trigger(&self.table, event);
             let sql = format!(
@@ -26,7 +26,7 @@ impl UndoTable {
                  BEGIN {}{}; END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
-                self.guard(event),
+                self.guard(event, has_snapshot_isolation),
                 self.keep(event, images)
             );
             (name, sql)
@@ -36,7 +36,7 @@ impl UndoTable {
     }
 
     /// Makes the account whose rights the triggers have, with those that they need.
-    pub fn grant(&self) -> [String; 5] {
+    pub fn grant(&self) -> [String; 4] {
         let table = quote_qualified(&self.table.database, &self.table.table);
         // To assign a column of NEW needs it.
         let update = if self.assigned.is_empty() {
@@ -48,10 +48,6 @@ impl UndoTable {
             format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
             format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
             format!("GRANT {ON_GUARD} ON {} TO {DEFINER}", self.guard_name()),
-            format!(
-                "GRANT EXECUTE ON PROCEDURE {} TO {DEFINER}",
-                self.guard_name()
-            ),
             format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
         ]
     }

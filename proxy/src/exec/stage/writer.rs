@@ -154,7 +154,10 @@ impl<'s> Writer<'s> {
         if let Some(clock) = &self.options.clock {
             conn.plan_clock(clock);
         }
-        Ok(batch.send(conn).await?)
+        batch.send(conn).await?;
+        // Triggers that could change a session are refused where rows come from copies.
+        conn.expect_code(false);
+        Ok(())
     }
 
     /// Waits for what is on its way to a shard.
