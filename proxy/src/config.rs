@@ -133,6 +133,9 @@ pub struct PoolConfig {
     /// Different values of one copied table by which rows of another are looked up; with more, the other is
     /// copied by its own conditions alone.
     pub gather_keys_max: usize,
+    /// Time for which a locking read with LIMIT waits for further connections, on which it looks where its
+    /// first rows are; without them, every shard locks as many rows as LIMIT says.
+    pub first_rows_wait_ms: u64,
     /// Bytes of a file that LOAD DATA LOCAL may bring into a table with rows on several shards; its rows wait
     /// on one of them until they go to theirs.
     pub load_bytes_max: u64,
@@ -207,6 +210,7 @@ impl Default for PoolConfig {
             gather_rows_max: 5_000_000,
             gather_timeout_ms: 600_000,
             gather_keys_max: 10_000,
+            first_rows_wait_ms: 1_000,
             load_bytes_max: 4 << 30,
             connect_timeout_ms: 3_000,
             kill_timeout_ms: 3_000,

@@ -24,6 +24,7 @@ mod pipelined;
 pub(crate) mod planned_text;
 pub(crate) mod relay;
 pub(crate) mod request;
+mod resolve;
 mod returning;
 mod row_numbers;
 pub(crate) mod rows;

@@ -12,6 +12,7 @@ pub mod class;
 mod colocation;
 pub mod comparison;
 pub(crate) mod condition;
+pub mod different_rows;
 pub mod dml;
 mod expression;
 pub mod facts;
@@ -28,6 +29,7 @@ mod relation;
 mod resolve;
 pub mod restriction;
 pub mod scope;
+mod subquery;
 pub mod unknown_call;
 
 use crate::Refusal;

@@ -186,6 +186,8 @@ pub struct Pair {
     theirs: Conn,
     /// Rows without ORDER BY come in an order that says nothing.
     any_order: bool,
+    /// An error is a difference, even if both give it.
+    without_errors: bool,
     compared: usize,
     different: Vec<String>,
 }
@@ -202,6 +204,7 @@ impl Pair {
             ours,
             theirs,
             any_order: false,
+            without_errors: false,
             compared: 0,
             different: Vec::new(),
         };
@@ -217,10 +220,19 @@ impl Pair {
         self
     }
 
+    /// For statements that must all be answered.
+    pub fn without_errors(mut self) -> Pair {
+        self.without_errors = true;
+        self
+    }
+
     async fn compare(&mut self, sql: &str, prepared: bool, sorted: bool) {
         let sorted = sorted || self.any_order && !crate::schemas::script::has_order(sql);
         let ours = see(&mut self.ours, sql, prepared, Params::Empty, sorted).await;
         let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, sorted).await;
+        if self.without_errors && matches!(theirs, Seen::Error(..)) {
+            return self.different.push(format!("{sql}\n  theirs: {theirs:?}"));
+        }
         // What no server would run may be refused as "not supported" before a server sees it.
         // A syntax error that the tokenizer finds has words of its own.
         if let (Seen::Error(1235 | 1064, ..), Seen::Error(..)) = (&ours, &theirs) {
@@ -434,6 +446,16 @@ async fn reads_of_several_shards_agree() {
     let mut p = Pair::new("several").await;
     p.corpus(SEVERAL).await;
     p.check(700);
+}
+
+#[tokio::test]
+async fn the_hard_cases_are_all_answered_and_agree() {
+    let corpus = include_str!("../compare/hard_cases.sql");
+    let statements = corpus.lines().skip_while(|l| !l.starts_with("-- Joins"));
+    assert!(statements.filter(|l| !l.starts_with("--")).count() >= 75);
+    let mut p = Pair::new("hard_cases").await.without_errors();
+    p.corpus(corpus).await;
+    p.check(600);
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use router::plan::insert::Param as InsertParam;
 use shard::prepared::ONCE;
 use smallvec::SmallVec;
 use std::rc::Rc;
-use wire::command::execute::{BoundParam, ParamList};
+use wire::command::execute::{BoundParam, ParamList, locate_params};
 
 /// One execution: a statement and its parameters.
 pub(crate) struct Bound<'a> {
@@ -50,6 +50,30 @@ impl Bound<'_> {
             flags: 0,
             key: ONCE,
         }
+    }
+
+    /// The same for one that has the parameters with these numbers alone, as [`Self::copy_param`] lists them.
+    pub(crate) fn some_of<'b>(
+        &'b self,
+        statement: &'b ClientStatement,
+        numbers: &[u16],
+        (nulls, types, values, long): (&'b [u8], Vec<u8>, &'b [u8], LongData),
+    ) -> Option<Bound<'b>> {
+        let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
+        let refs = numbers
+            .iter()
+            .map(|n| self.refs.get(usize::from(*n)).copied());
+        Some(Bound {
+            statement,
+            params: locate_params(nulls, &types, values, is_long).ok()?,
+            refs: refs.collect::<Option<_>>()?,
+            nulls,
+            values,
+            types,
+            long,
+            flags: 0,
+            key: ONCE,
+        })
     }
 
     /// The same execution, answered with all rows at once.

@@ -2,10 +2,12 @@
 
 use super::cursor::close_cursor;
 use super::{
-    Run, any_shard, call, home_of_own_tables, leased, pipelined, sizes, text_keys, together,
+    Run, any_shard, call, home_of_own_tables, leased, pipelined, resolve, sizes, text_keys,
+    together,
 };
 use crate::session::{Done, Session};
 use errors::{Cause, ReadError};
+use router::plan::merge::ResolveRoute;
 use router::{Forward, Operator};
 
 /// Runs a statement that goes to shards as it is.
@@ -46,6 +48,7 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
         }
         Operator::One(shard) => shard,
         Operator::Any => any_shard(&s.branches, run.catalog, s.client.info.id),
+        Operator::Resolve(both) => return Box::pin(resolved_first(s, f, *both, run)).await,
         several => return Box::pin(together::run(s, f, several, run)).await,
     };
     if run.plan.traits.may_show_sizes {
@@ -64,4 +67,21 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
         return Ok(outcome);
     }
     Box::pin(leased::run(s, shard, f.pin, run)).await
+}
+
+/// Asks for the values of subqueries, and runs what is left of the statement.
+async fn resolved_first(
+    s: &mut Session,
+    f: &Forward,
+    (route, otherwise): (ResolveRoute, Operator),
+    run: Run<'_>,
+) -> Done {
+    let rest =
+        async |s: &mut Session, f: &Forward, run: Run<'_>| Box::pin(forward(s, f, run)).await;
+    if let Some(done) = resolve::run(s, (f, &route), run, rest).await {
+        return done;
+    }
+    // Nobody waits for connections while holding others that nothing keeps.
+    s.branches.release_idle();
+    together::run(s, f, otherwise, run).await
 }

@@ -24,6 +24,7 @@ use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
 use errors::SessionError;
 use router::plan::gather::GatherRoute;
+use std::time::Duration;
 
 /// Savepoint around a locking read, where the client has a transaction open.
 const SAVEPOINT: &str = "__shardwright_gather";
@@ -67,16 +68,21 @@ async fn copy_rows(
         (run.catalog, route, run.bound),
         None,
     );
-    // The server counts the time of its own part alone.
-    let within = async {
-        match client.settings.time_limit() {
-            None => work.await,
-            Some(limit) => tokio::time::timeout(limit, work)
-                .await
-                .unwrap_or_else(|_| Err(SessionError::TimeLimit.into())),
-        }
-    };
-    Ok(unless_ended(worker, &s.io, &client.info, within)
+    let work = within(client.settings.time_limit(), work);
+    Ok(unless_ended(worker, &s.io, &client.info, work)
         .await??
         .bytes)
+}
+
+/// Ends the copying at the session's limit of time: the server counts that of its own part alone.
+pub(super) async fn within<T>(
+    limit: Option<Duration>,
+    work: impl Future<Output = Result<T, Stop>>,
+) -> Result<T, Stop> {
+    match limit {
+        None => work.await,
+        Some(limit) => tokio::time::timeout(limit, work)
+            .await
+            .unwrap_or_else(|_| Err(SessionError::TimeLimit.into())),
+    }
 }

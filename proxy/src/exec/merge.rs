@@ -3,7 +3,7 @@
 //! Nothing is sent to the client before the columns of all shards are known; what turns out not to be
 //! comparable exactly runs on copies instead.
 
-mod decimal;
+pub(super) mod decimal;
 mod first_locked;
 mod fit;
 mod group;

@@ -1,10 +1,9 @@
-//! Aggregates that shards send of their rows go to a temporary table on one of them, where the client's
+//! Aggregates that shards send of their rows go to temporary tables on one of them, where the client's
 //! statement adds them up and finishes them: COALESCE(SUM(x), 0) moves a row of each shard, not all rows.
 
 use super::gather::definition::columns_of;
-use super::gather::fill;
 use super::gather::scratch::{Scratch, copying};
-use super::gather::select::Selected;
+use super::gather::{fill, within};
 use super::merge::Merged;
 use super::request::Request;
 use super::{Run, write};
@@ -13,16 +12,17 @@ use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::waiting::unless_ended;
 use crate::session::{Outcome, Session, Stop};
+use errors::{Cause, ClientError, ReadError};
 use router::plan::insert::Param;
-use router::plan::merge::PartialRoute;
+use router::plan::merge::{PartRoute, PartialRoute};
 use shard::conn::ServerAnswer;
-use shard::{Batch, COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
+use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::column::{ResultColumn, column_type as t};
 use wire::result_writer::ResultWriter;
 use wire::rows::RowsEnd;
 
 /// Digits of the largest DECIMAL.
-const DIGITS_MAX: u32 = 65;
+pub(super) const DIGITS_MAX: u32 = 65;
 /// Collation number of what is no text.
 const BINARY: u16 = 63;
 /// Flags that a column has or loses by the way in which it was found: those of keys, BINARY_FLAG,
@@ -35,33 +35,24 @@ pub(super) async fn run(
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Result<Merged, Stop> {
-    let Some(first) = route.shards.first().filter(|_| sends_utf8(s)) else {
+    if !sends_utf8(s) {
         return Ok(Merged::NotThisTime);
-    };
+    }
     let time = write::common_time(s).filter(|_| run.plan.traits.clock);
-    let mut scratch = Scratch::open(s, *first, run.plan.traits).await?;
+    let mut scratch = Scratch::open(s, route.scratch, run.plan.traits).await?;
     let work = prepared(s, &mut scratch, route, run);
     let columns = unless_ended(&s.worker, &s.io, &s.client.info, work).await??;
     let Some(columns) = columns else {
         scratch.close(&s.worker).await;
         return Ok(Merged::Unfit);
     };
-    let query = Selected {
-        order: &[],
-        shards: &route.shards,
-        select: &route.select,
-        params: &route.select_params,
-        time: time.as_deref(),
+    let bytes = match filled(s, &mut scratch, route, (run, time.as_deref())).await? {
+        Some(bytes) if !is_ambiguous(s, &mut scratch, route).await? => bytes,
+        _ => {
+            scratch.close(&s.worker).await;
+            return Ok(Merged::NotThisTime);
+        }
     };
-    let batch = Batch::new(&route.table, &route.columns);
-    let session = (&*s.worker, &s.client, &mut s.branches);
-    let filling = fill::selected(session, &mut scratch, batch, (query, run.bound));
-    let (bytes, warnings) = unless_ended(&s.worker, &s.io, &s.client.info, filling).await??;
-    // Each shard warns of what one server would warn of once.
-    if warnings > 0 || is_ambiguous(s, &mut scratch, route).await? {
-        scratch.close(&s.worker).await;
-        return Ok(Merged::NotThisTime);
-    }
     let finished = finish(s, &mut scratch, route, (run, &columns, time)).await?;
     scratch.close(&s.worker).await;
     Ok(match finished {
@@ -70,8 +61,33 @@ pub(super) async fn run(
             shards: route.shards.iter().copied().collect(),
             ..outcome
         })),
+        // Its columns were compared beforehand: these rows were in the way.
+        None if route.is_nested => Merged::NotThisTime,
         None => Merged::Unfit,
     })
+}
+
+/// Fills the tables and gives the bytes that moved; `None` if copies of rows are to be tried instead.
+async fn filled(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    route: &PartialRoute,
+    (run, time): (Run<'_>, Option<&str>),
+) -> Result<Option<usize>, Stop> {
+    let limit = s
+        .client
+        .settings
+        .time_limit()
+        .filter(|_| route.copies.is_some());
+    let session = (&*s.worker, &s.client, &mut s.branches);
+    // Each shard warns of what one server would warn of once.
+    let filling = fill::aggregates(session, scratch, (run.catalog, route, run.bound), time);
+    let is_too_much =
+        |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
+    match unless_ended(&s.worker, &s.io, &s.client.info, within(limit, filling)).await? {
+        Err(Stop::Error(e)) if route.is_linked && is_too_much(&e) => Ok(None),
+        filled => filled,
+    }
 }
 
 /// Parts of the client's text are sent beside names of ours, and values go on as they come.
@@ -85,21 +101,49 @@ fn sends_utf8(s: &Session) -> bool {
     own.iter().all(|name| all.get(name).is_none()) && all.client_charset() == "utf8mb4"
 }
 
-/// Makes the table; gives the columns of the client's statement, as servers describe it, or `None` if its
-/// aggregates do not add up exactly.
+/// Makes the tables; gives the columns of the client's statement, as servers describe it, or `None` if its
+/// aggregates do not add up exactly. Columns that are the same on these tables need no description.
 async fn prepared(
     s: &Session,
     scratch: &mut Scratch,
     route: &PartialRoute,
     run: Run<'_>,
-) -> Result<Option<Vec<ResultColumn>>, Stop> {
+) -> Result<Option<Vec<Option<ResultColumn>>>, Stop> {
     let conn = scratch.conn()?;
     conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
     let Ok(columns) = columns_of(conn, run.text).await? else {
         return Ok(None);
     };
-    let Ok(parts) = columns_of(conn, &route.definition).await? else {
-        return Ok(None);
+    for part in &route.parts {
+        if !create(scratch, part).await? {
+            return Ok(None);
+        }
+    }
+    let mut columns: Vec<_> = columns.into_iter().map(Some).collect();
+    if route.is_nested {
+        let Ok(finished) = columns_of(scratch.conn()?, &route.finish).await? else {
+            return Ok(None);
+        };
+        let values = |c: &ResultColumn| (c.kind, c.decimals, c.collation);
+        if !finished
+            .iter()
+            .map(values)
+            .eq(columns.iter().flatten().map(values))
+        {
+            return Ok(None);
+        }
+        for (own, finished) in columns.iter_mut().zip(&finished) {
+            own.take_if(|own| own == finished);
+        }
+    }
+    scratch.conn()?.plan_session(&copying(&s.worker), None);
+    Ok(Some(columns))
+}
+
+/// Makes the table for one part; false if its aggregates do not add up exactly.
+async fn create(scratch: &mut Scratch, route: &PartRoute) -> Result<bool, Stop> {
+    let Ok(parts) = columns_of(scratch.conn()?, &route.definition).await? else {
+        return Ok(false);
     };
     // A sum that has all digits that there can be may be cut already, and says nothing of it.
     let is_exact = |c: &ResultColumn| c.kind == t::NEWDECIMAL && c.length <= DIGITS_MAX;
@@ -109,7 +153,7 @@ async fn prepared(
     let is_text = |c: &ResultColumn| c.collation != BINARY;
     let has_text = parts.iter().skip(route.groups).any(is_text);
     if !route.sums.iter().all(exact) || parts.iter().any(is_moment) || has_text {
-        return Ok(None);
+        return Ok(false);
     }
     let name = sql::ident::quote_qualified(&route.table.database, &route.table.table);
     let definition = String::from_utf8_lossy(&route.definition);
@@ -117,11 +161,10 @@ async fn prepared(
     let created = scratch.create(&route.table, &route.columns, &create).await;
     if let Err(ShardError::Server { .. }) = created {
         // A setting of the server or the session forbids such a table.
-        return Ok(None);
+        return Ok(false);
     }
     created?;
-    scratch.conn()?.plan_session(&copying(&s.worker), None);
-    Ok(Some(columns))
+    Ok(true)
 }
 
 /// True if texts that count as equal look different: one server shows that which it reads first.
@@ -130,13 +173,15 @@ async fn is_ambiguous(
     scratch: &mut Scratch,
     route: &PartialRoute,
 ) -> Result<bool, Stop> {
-    let Some(question) = &route.ambiguity else {
-        return Ok(false);
-    };
-    let asking = scratch.conn()?.run(question);
-    let answer: Result<ServerAnswer, ShardError> =
-        unless_ended(&s.worker, &s.io, &s.client.info, asking).await?;
-    Ok(answer?.number() != Some(0))
+    for question in route.parts.iter().filter_map(|p| p.ambiguity.as_ref()) {
+        let asking = scratch.conn()?.run(question);
+        let answer: Result<ServerAnswer, ShardError> =
+            unless_ended(&s.worker, &s.io, &s.client.info, asking).await?;
+        if answer?.number() != Some(0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Runs the client's statement on the table; `None` if the server refuses that.
@@ -144,7 +189,7 @@ async fn finish(
     s: &mut Session,
     scratch: &mut Scratch,
     route: &PartialRoute,
-    (run, columns, time): (Run<'_>, &[ResultColumn], Option<String>),
+    (run, columns, time): (Run<'_>, &[Option<ResultColumn>], Option<String>),
 ) -> Result<Option<Outcome>, Stop> {
     let text = route.finish.as_slice();
     let database = s.client.database.on_servers();
@@ -185,7 +230,8 @@ async fn finish(
 }
 
 /// A column as it was described before the statement ran, with the flags that only running it gives.
-fn as_run((described, run): (&ResultColumn, &ResultColumn)) -> ResultColumn {
+fn as_run((described, run): (&Option<ResultColumn>, &ResultColumn)) -> ResultColumn {
+    let described = described.as_ref().unwrap_or(run);
     ResultColumn {
         flags: described.flags & !FLAGS_OF_RUN | run.flags & FLAGS_OF_RUN,
         ..described.clone()
@@ -197,15 +243,17 @@ fn as_run((described, run): (&ResultColumn, &ResultColumn)) -> ResultColumn {
 async fn pass_on(
     s: &mut Session,
     conn: &mut ServerConn,
-    columns: &[ResultColumn],
+    columns: &[Option<ResultColumn>],
     more: u16,
 ) -> Result<Option<(ResultWriter, RowsEnd)>, Stop> {
     let (mark, status, capabilities) = (s.io.mark(), s.status() | more, s.io.capabilities);
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     unless_ended(&s.worker, &s.io, &s.client.info, rows.open(conn)).await??;
-    let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
-    let (is_alike, mut is_flushed) = (kinds(rows.columns()) == kinds(columns), false);
+    let count = columns.len();
     let columns: Vec<ResultColumn> = columns.iter().zip(rows.columns()).map(as_run).collect();
+    let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
+    let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
+    let mut is_flushed = false;
     let mut begun = None;
     s.io.put_packets(|out, seq| {
         begun = Some(ResultWriter::begin(

@@ -48,15 +48,24 @@ pub(super) async fn open_for_read(
     f: &Forward,
     run: Run<'_>,
 ) -> Result<bool, Stop> {
+    let is_opened = open_hidden(s, f, true);
+    if is_opened {
+        Box::pin(open(s, run)).await?;
+    }
+    Ok(is_opened)
+}
+
+/// Opens one in which each shard keeps its read view from its beginning (`snapshot`) or its first read on.
+pub(super) fn open_hidden(s: &mut Session, f: &Forward, snapshot: bool) -> bool {
     let reads = matches!(f.access, Access::Read | Access::LockingRead);
     // Others commit nothing to tables that the session has locked.
     let is_locked = s.branches.locked().next().is_some();
     if !reads || is_locked || !s.client.settings.autocommit || s.branches.in_transaction() {
-        return Ok(false);
+        return false;
     }
     // Of a locking read too: its subqueries lock nothing.
     let begin = Begin {
-        snapshot: true,
+        snapshot,
         read_only: (f.access == Access::Read).then_some(true),
     };
     s.branches.transaction = Transaction::Open(Open {
@@ -68,8 +77,7 @@ pub(super) async fn open_for_read(
         isolation: Some("REPEATABLE READ".to_string()),
         read_only: None,
     });
-    Box::pin(open(s, run)).await?;
-    Ok(true)
+    true
 }
 
 async fn on_all(s: &mut Session, run: Run<'_>) -> Result<(), Stop> {

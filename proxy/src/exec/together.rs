@@ -38,6 +38,7 @@ async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
 
 async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
     match operator {
+        Operator::Resolve(both) => Box::pin(of_several(s, f, both.1, run)).await,
         Operator::Gather(route) => gather::run(s, &route, run).await,
         Operator::Stage(route) => stage::run(s, &route, run).await,
         Operator::Scatter(shards) => scatter::run(s, &shards, run).await,

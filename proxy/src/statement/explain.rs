@@ -79,7 +79,18 @@ fn parts(operator: &Operator, text: &[u8], catalog: &Catalog) -> Vec<Part> {
             same(shards, text)
         }
         Operator::Merge(route) => same(&route.shards, &route.text),
-        Operator::Partial(route) => same(&route.shards, &route.select),
+        Operator::Partial(route) => {
+            let parts = route.parts.iter().flat_map(|p| same(&p.shards, &p.select));
+            parts
+                .chain(route.copies.iter().flat_map(|c| copied(c, catalog)))
+                .collect()
+        }
+        Operator::Resolve(both) => {
+            let subqueries = both.0.subqueries.iter();
+            subqueries
+                .flat_map(|q| same(&q.shards, &q.select))
+                .collect()
+        }
         Operator::Gather(route) => copied(route, catalog),
         Operator::Stage(route) => copied(&route.copies, catalog),
     }

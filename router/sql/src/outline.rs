@@ -35,6 +35,11 @@ impl TokenRange {
         self.start >= self.end
     }
 
+    /// True if all tokens of another range are in it.
+    pub fn holds(self, inner: Self) -> bool {
+        self.start <= inner.start && inner.end <= self.end
+    }
+
     /// The bytes of the statement's text from its first token to its last; an empty range if it has none.
     pub fn bytes(self, tokens: &[Token]) -> std::ops::Range<usize> {
         let behind_all = tokens.last().map_or(0, |t| t.end);

@@ -52,7 +52,7 @@ impl Splices {
 
     /// The changed text. Ranges must not overlap; one that does is left out by debug assertion.
     pub fn apply(mut self, text: &[u8]) -> Vec<u8> {
-        self.0.sort_by_key(|(r, _)| r.start);
+        self.0.sort_by_key(|(r, _)| (r.start, r.end));
         let mut out = Vec::with_capacity(text.len() + 64);
         let mut at = 0;
         for (range, with) in self.0 {

@@ -73,12 +73,17 @@ impl<'s, 'a> Reader<'s, 'a> {
                 all: true,
                 ..
             } => {
-                let is_cut = !query.order_by.is_empty() || has_limit(query);
-                let rows = self.body(&query.body).filter(|_| !is_cut)?;
+                let clause = match () {
+                    () if query.pieces().iter().any(|p| !p.queries.is_empty()) => return None,
+                    () if !query.order_by.is_empty() => Some("ORDER BY"),
+                    () => has_limit(query).then_some("LIMIT"),
+                };
+                let obstacle = clause.map(|clause| Obstacle::Clause { clause });
+                let rows = self.body(&query.body)?;
                 let by_key = ByKey {
                     has_whole_groups: true,
                 };
-                matches!(rows, Rows::Apart(_)).then_some((by_key, None))
+                matches!(rows, Rows::Apart(_)).then_some((by_key, obstacle))
             }
             _ => None,
         }

@@ -4,7 +4,7 @@ use crate::Refusal;
 use crate::plan::gather::fetch::TableFetch;
 use crate::plan::gather::{Copied, GatherRoute};
 use crate::plan::insert::{InsertPlan, PartSql};
-use crate::plan::merge::MergeRoute;
+use crate::plan::merge::{MergeRoute, PartialRoute};
 use crate::plan::staged::StagedEffect;
 use crate::plan::{Access, Forward, List, Operator, Pin, Plan, Planned, RouteContext, Target};
 use catalog::{Catalog, Placement, ShardId, TableName};
@@ -154,6 +154,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Replicate(shards) => ("replicate", &shards[..]),
             Operator::Merge(route) => ("merge", &route.shards[..]),
             Operator::Partial(route) => ("aggregates", &route.shards[..]),
+            Operator::Resolve(both) => ("subqueries first", &both.0.shards[..]),
             Operator::Gather(_) => ("gather", &[][..]),
             Operator::Stage(_) => ("write on copies", &[][..]),
         };
@@ -168,10 +169,12 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Write(_) => put(out, "effect", "each shard its rows, all or none"),
             Operator::Replicate(_) => put(out, "effect", "the same on every shard, counted once"),
             Operator::Merge(route) => merged(route, out),
-            Operator::Partial(route) => {
-                put(out, "sql", String::from_utf8_lossy(&route.select));
-                let finish = String::from_utf8_lossy(&route.finish).into_owned();
-                put(out, "one finishes", finish);
+            Operator::Partial(route) => aggregated(route, cx.catalog, out),
+            Operator::Resolve(both) => {
+                for subquery in &both.0.subqueries {
+                    put(out, "sql", String::from_utf8_lossy(&subquery.select));
+                }
+                put(out, "then", "the statement with their values as constants");
             }
             Operator::Gather(route) => gathered(f, route, cx.catalog, out),
             Operator::Stage(route) => {
@@ -247,7 +250,17 @@ fn merged(route: &MergeRoute, out: &mut Lines) {
     }
 }
 
-fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
+fn aggregated(route: &PartialRoute, catalog: &Catalog, out: &mut Lines) {
+    for part in &route.parts {
+        put(out, "sql", String::from_utf8_lossy(&part.select));
+    }
+    if let Some(rest) = &route.copies {
+        copies(rest, catalog, out);
+    }
+    put(out, "one finishes", String::from_utf8_lossy(&route.finish));
+}
+
+fn copies(route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
     for copied in &route.tables {
         if copied.table.computed().is_some() {
             let view = format!("the view {}, from these copies", copied.table.name);
@@ -264,6 +277,10 @@ fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines
             );
         }
     }
+}
+
+fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
+    copies(route, catalog, out);
     put(out, "runs on", catalog.shard_name(route.scratch));
     if let Some(Ok(gather)) = f.together.as_ref().map(|t| &t.gather) {
         put(out, "because", gather.why.as_str());

@@ -3,9 +3,10 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::information_schema::SchemaNeed;
+use crate::analyze::instance::TableInstanceId;
 use crate::args::{Args, Source};
 use crate::plan::gather::{Gather, GatherRoute};
-use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute};
+use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, Resolve, ResolveRoute};
 use crate::plan::never::Never;
 use crate::plan::staged::{StageRoute, Staged};
 use crate::traits::Traits;
@@ -103,6 +104,8 @@ pub struct Together {
     pub merge: Option<Merge>,
     /// How aggregates of their rows are finished by one server, if they can be.
     pub partial: Option<Partial>,
+    /// Subqueries that are asked first, so that the statement may need none of this.
+    pub resolve: Option<Resolve>,
     /// What becomes of changes on the copies; `None` for a read.
     pub staged: Option<Staged>,
 }
@@ -143,10 +146,23 @@ pub enum Operator {
     Merge(Box<MergeRoute>),
     /// Several shards send aggregates of their rows to one, where the statement is finished.
     Partial(Box<PartialRoute>),
+    /// Shards send the aggregates of subqueries, and the statement is planned anew with their values. If these
+    /// cannot be written as constants, the other operator runs.
+    Resolve(Box<(ResolveRoute, Operator)>),
     /// Rows are copied to one shard, where the statement runs.
     Gather(Box<GatherRoute>),
     /// The same for a write; what it changed there is then changed on the shards.
     Stage(Box<StageRoute>),
+}
+
+impl Operator {
+    /// What runs if no subquery is resolved first.
+    pub fn unresolved(self) -> Self {
+        match self {
+            Self::Resolve(both) => both.1,
+            other => other,
+        }
+    }
 }
 
 /// What decides, besides the plan, how one execution runs.
@@ -193,6 +209,7 @@ impl Forward {
             gather,
             merge: None,
             partial: None,
+            resolve: None,
             staged: None,
         };
         Self {
@@ -248,10 +265,13 @@ impl Forward {
                         )
                     }
                     (_, None) if home.is_none() => self.on_several(shards, cx),
-                    (_, obstacle) => match self.reduced(cx, &shards) {
-                        Some(operator) => Ok(operator),
-                        None => self.together(cx, &shards, obstacle.clone()),
-                    },
+                    (_, obstacle) => {
+                        let operator = match self.reduced(cx, &shards) {
+                            Some(operator) => operator,
+                            None => self.together(cx, &shards, obstacle.clone())?,
+                        };
+                        Ok(self.resolved_first(cx, operator))
+                    }
                 }
             }
             Target::Gathered => self.together(cx, &[], None),
@@ -282,6 +302,14 @@ impl Forward {
         match merge {
             Some(route) => Some(Operator::Merge(Box::new(route))),
             None => partial().map(|route| Operator::Partial(Box::new(route))),
+        }
+    }
+
+    fn resolved_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
+        let resolve = self.together.as_ref().and_then(|t| t.resolve.as_ref());
+        match resolve.and_then(|r| r.route(cx)) {
+            Some(route) => Operator::Resolve(Box::new((route, otherwise))),
+            None => otherwise,
         }
     }
 
@@ -318,14 +346,14 @@ impl Forward {
 
     /// A shard that knows the statement's columns, whatever its values will be.
     pub fn shard_to_prepare_on(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
-        match (self.route(cx), &self.target) {
+        match (self.route(cx).map(Operator::unresolved), &self.target) {
             (Ok(Operator::One(s)), _) => Some(s),
             (Ok(Operator::Scatter(list) | Operator::Write(list)), _) => list.first().copied(),
             (Ok(Operator::Gather(route)), _) => Some(route.scratch),
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
             (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
-            (Ok(Operator::Partial(route)), _) => route.shards.first().copied(),
-            (Ok(Operator::Any | Operator::Replicate(_)), _) => None,
+            (Ok(Operator::Partial(route)), _) => Some(route.scratch),
+            (Ok(Operator::Any | Operator::Replicate(_) | Operator::Resolve(_)), _) => None,
             // Without values every key may be meant: any shard of the table knows its columns.
             (Err(_), Target::Keyed { tables, home, .. }) => home.or_else(|| {
                 let s = tables.first()?.table.sharding()?;
@@ -394,6 +422,32 @@ pub(super) fn check_write(traits: Traits, session: SessionFacts) -> Result<(), R
 }
 
 impl Keyed {
+    /// What is known of the key of an instance; `None` unless its table is sharded.
+    pub(super) fn of(a: &Analysis<'_>, i: TableInstanceId) -> Option<Self> {
+        a.instances[i].sharding()?;
+        Some(Self {
+            table: a.instances[i].table()?.clone(),
+            points: a.facts.points(i, a.key_width(i)),
+            bounds: a.facts.bounds(i),
+        })
+    }
+
+    /// The shards that may hold its rows, ascending; if none does, one that finds nothing.
+    pub(super) fn at_least_one(&self, args: &Args<'_>) -> Shards {
+        let mut shards = Shards::new();
+        self.shards(args, &mut shards);
+        shards.sort_unstable();
+        shards.dedup();
+        if shards.is_empty() {
+            shards.extend(
+                self.table
+                    .sharding()
+                    .and_then(|s| s.shards().first().copied()),
+            );
+        }
+        shards
+    }
+
     /// A table of which nothing is known.
     pub(super) fn everywhere(table: Arc<catalog::Table>) -> Self {
         Self {

@@ -12,6 +12,7 @@ mod used;
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, Meaning, NamedColumn, Piece};
+use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
 use crate::names::named;
@@ -199,6 +200,24 @@ impl GatherRoute {
 }
 
 impl Gather {
+    /// What is left to copy if some instances read no copies; `None` if that is no less.
+    pub(super) fn without(&self, a: &Analysis<'_>, gone: &[TableInstanceId]) -> Option<Self> {
+        let mut tables = Vec::new();
+        for mut table in self.tables.iter().cloned() {
+            let left = table.uses.as_mut()?.remove(a, gone);
+            if let [only] = left[..]
+                && let Some(keyed) = Keyed::of(a, only)
+            {
+                table.rows = Rows::Keyed(keyed);
+            }
+            tables.extend(Some(table).filter(|_| !left.is_empty()));
+        }
+        Some(Self {
+            tables,
+            ..self.clone()
+        })
+    }
+
     /// The tables alone, to see what a query gives.
     pub fn without_rows(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
         let mut route = self.route(cx)?;
@@ -298,6 +317,15 @@ impl Read<'_> {
         {
             let (why, block) = (gather.why, block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
+        }
+        if let Some(a) = analysis.filter(|_| !traits.locking && !self.traits.writes_user_variables)
+        {
+            for table in gather.tables.iter_mut().filter(|t| !t.has_computed_columns) {
+                table
+                    .uses
+                    .iter_mut()
+                    .for_each(|uses| uses.leave_repeats(a, &table.name));
+            }
         }
         if let ([table], Some(a)) = (&mut gather.tables[..], analysis) {
             table.needs_no_key = self.is_window_over_one_table(a);

@@ -9,7 +9,9 @@ mod first_locked;
 mod group;
 mod having;
 mod partial;
+mod resolved;
 mod route;
+mod union;
 mod whole;
 
 use crate::analyze::Analysis;
@@ -19,7 +21,9 @@ use crate::plan::Read;
 use sql::TokenRange;
 
 pub use first_locked::FirstLocked;
+pub use partial::part::PartRoute;
 pub use partial::{Partial, PartialRoute};
+pub use resolved::{Resolve, ResolveRoute, SubqueryRoute};
 pub use route::{ColumnAt, HavingValue, MergeRoute, SortKey};
 
 /// How to merge the answers of shards.
@@ -29,6 +33,8 @@ pub struct Merge {
     last_item: u32,
     /// Columns that are added.
     hidden: Vec<Hidden>,
+    /// The same two for each further part of a UNION ALL.
+    other_parts: Vec<(u32, Vec<Hidden>)>,
     /// What each item of the select list may be sorted by, if ORDER BY names it; empty with a star.
     items: Vec<Option<Key>>,
     /// The order in which rows come from each shard, and leave.
@@ -212,6 +218,9 @@ impl Read<'_> {
         let locks_distinct = traits.locking && a.calls.iter().any(|c| c.is_distinct);
         if of_session || a.needs_rows_together || locks_distinct {
             return None;
+        }
+        if a.block_of(0).is_none() {
+            return union::merge(a).filter(|_| !traits.locking && !traits.calc_found_rows);
         }
         let find = || find::Finder::new(a);
         let merge = find()?.merge();

@@ -182,14 +182,14 @@ impl Read<'_> {
                 };
                 let apart = matches!(&f.target, Target::Keyed { home: None, .. });
                 let merge = analysis.filter(|_| apart).and_then(|a| self.merge(a));
-                let reduced =
-                    analysis.filter(|_| apart && merge.as_ref().is_none_or(Merge::has_formats));
-                let partial = reduced.and_then(|a| self.partial(a));
+                let reduced = analysis.filter(|_| merge.as_ref().is_none_or(Merge::has_formats));
                 let gather = self.gather(keyed, analysis, why);
+                let partial = reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), apart));
                 let together = Some(Box::new(Together {
                     gather,
                     merge,
                     partial,
+                    resolve: reduced.and_then(|a| self.resolve(a)),
                     staged: None,
                 }));
                 Ok(Plan::Forward(Forward { together, ..f }))
@@ -268,14 +268,10 @@ impl Read<'_> {
 
 /// What is known of the keys of the sharded tables.
 pub(super) fn keyed(a: &Analysis<'_>) -> Vec<Keyed> {
-    let keyed = |i: TableInstanceId| {
-        Some(Keyed {
-            table: a.instances[i].table()?.clone(),
-            points: a.facts.points(i, a.key_width(i)),
-            bounds: a.facts.bounds(i),
-        })
-    };
-    a.sharded().into_iter().filter_map(keyed).collect()
+    a.sharded()
+        .into_iter()
+        .filter_map(|i| Keyed::of(a, i))
+        .collect()
 }
 
 fn different_shards(left: &TableName, right: &TableName) -> Refusal {

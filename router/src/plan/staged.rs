@@ -184,6 +184,7 @@ impl Read<'_> {
                     gather: Err(why),
                     merge: None,
                     partial: None,
+                    resolve: None,
                     staged: None,
                 })),
                 ..f
@@ -416,6 +417,7 @@ impl Read<'_> {
             gather: Ok(gather),
             merge: None,
             partial: None,
+            resolve: None,
             staged: Some(staged),
         })
     }

@@ -16,7 +16,7 @@ In the examples `users` and `bills` are sharded by `id`, `orders` by `user_id`, 
 ";
 
 /// Heading, the kinds of plans under it, and what they mean.
-const SECTIONS: [(&str, &[&str], &str); 7] = [
+const SECTIONS: [(&str, &[&str], &str); 8] = [
     (
         "Sent to one shard",
         &["one shard", "any shard"],
@@ -37,6 +37,11 @@ const SECTIONS: [(&str, &[&str], &str); 7] = [
         "Finished from the aggregates of each shard",
         &["aggregates"],
         "Shards send a row for each of their groups to one of them, which finishes the statement.",
+    ),
+    (
+        "Subqueries resolved first",
+        &["subqueries first"],
+        "Shards send their aggregates, and the statement is planned anew with constants in their place.",
     ),
     (
         "Gathered",

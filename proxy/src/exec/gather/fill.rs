@@ -17,6 +17,7 @@ use errors::{AvailabilityError, ReadError};
 use router::Refusal;
 use router::plan::gather::schedule::{FetchStep, Schedule};
 use router::plan::gather::{Copied, GatherRoute, GatherTable};
+use router::plan::merge::PartialRoute;
 use router::plan::staged::{Staged, StagedEffect};
 use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetShadow, TargetUse, target};
@@ -101,19 +102,52 @@ async fn tables(
     (catalog, route, bound): (&Catalog, &GatherRoute, Option<&Bound<'_>>),
     staged: Option<&Staged>,
 ) -> Result<Filled, Stop> {
-    let fetches = route.tables.iter().flat_map(|t| &t.fetches);
-    let filtered = fetches
-        .clone()
-        .any(|f| f.filter.is_some() || !f.links.is_empty());
-    let mut sources = Sources::new(worker, client, branches, (fetches.count(), filtered));
+    let mut sources = Sources::new(worker, client, branches, reads_of(route));
     if staged.is_some() {
         // What the shards need for changes, they need before the transaction uses the tables.
         sources = sources.writing();
     }
+    let (mut budget, statement) = (Budget::new(worker), (catalog, route, bound));
+    let targets = copies(
+        client,
+        (&mut sources, &mut budget),
+        scratch,
+        statement,
+        staged,
+    )
+    .await?;
+    sources.close().await?;
+    for table in route.tables.iter().map(|t| &t.table) {
+        if let Some(query) = table.computed() {
+            scratch
+                .compute(worker, client, (catalog, &table.name), query)
+                .await?;
+        }
+    }
+    let bytes = budget.bytes;
+    Ok(Filled { bytes, targets })
+}
+
+/// How many reads there are, and whether one has conditions.
+fn reads_of(route: &GatherRoute) -> (usize, bool) {
+    let fetches = || route.tables.iter().flat_map(|t| &t.fetches);
+    let filtered = fetches().any(|f| f.filter.is_some() || !f.links.is_empty());
+    (fetches().count(), filtered)
+}
+
+/// Makes all stand-ins, and fills those whose rows come from shards.
+async fn copies(
+    client: &ClientState,
+    (sources, budget): (&mut Sources<'_>, &mut Budget),
+    scratch: &mut Scratch,
+    (catalog, route, bound): (&Catalog, &GatherRoute, Option<&Bound<'_>>),
+    staged: Option<&Staged>,
+) -> Result<Vec<(TableName, TargetShadow)>, Stop> {
+    let worker = sources.worker;
     scratch.searches = route.searches.clone();
-    super::constants::check(&mut sources, catalog, route).await?;
-    let targets = stand_ins(&mut sources, scratch, route, staged).await?;
-    let (mut schedule, mut budget) = (Schedule::new(route), Budget::new(worker));
+    super::constants::check(sources, catalog, route).await?;
+    let targets = stand_ins(sources, scratch, route, staged).await?;
+    let mut schedule = Schedule::new(route);
     while let Some(step) = schedule.step() {
         let read = match &step {
             FetchStep::Keys(source, link) => {
@@ -141,22 +175,13 @@ async fn tables(
             time: None,
         };
         if let FetchStep::Estimate(_) = step {
-            schedule.note_estimate(reduce::estimate(&mut sources, (query, bound)).await?);
+            schedule.note_estimate(reduce::estimate(sources, (query, bound)).await?);
         } else {
             let batch = Batch::new(name, columns);
-            from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await?;
+            from_shards(sources, scratch, batch, (query, bound), budget).await?;
         }
     }
-    sources.close().await?;
-    for table in route.tables.iter().map(|t| &t.table) {
-        if let Some(query) = table.computed() {
-            scratch
-                .compute(worker, client, (catalog, &table.name), query)
-                .await?;
-        }
-    }
-    let bytes = budget.bytes;
-    Ok(Filled { bytes, targets })
+    Ok(targets)
 }
 
 /// Makes them all, without rows; returns those of tables that the statement may change.
@@ -256,20 +281,45 @@ async fn shadow_of(
     ))
 }
 
-/// Fills a table with what shards select, under the session's settings; gives the bytes, and the number of
-/// warnings.
-pub(in crate::exec) async fn selected(
+/// Fills the tables of aggregates with what shards select under the session's settings, and makes the copies
+/// that are needed besides, from one read view. Gives the bytes; `None` if shards warn.
+pub(in crate::exec) async fn aggregates(
     (worker, client, branches): (&Worker, &ClientState, &mut Branches),
     scratch: &mut Scratch,
-    batch: Batch,
-    (query, bound): (Selected<'_>, Option<&Bound<'_>>),
-) -> Result<(usize, u32), Stop> {
+    (catalog, route, bound): (&Catalog, &PartialRoute, Option<&Bound<'_>>),
+    time: Option<&str>,
+) -> Result<Option<usize>, Stop> {
     let mut budget = Budget::new(worker);
-    let mut sources = Sources::new(worker, client, branches, (1, true)).for_client_text();
-    let work = from_shards(&mut sources, scratch, batch, (query, bound), &mut budget);
-    let warnings = in_time(worker, work).await?;
+    let reads = route.parts.len() + route.copies.as_ref().map_or(0, |c| reads_of(c).0);
+    let sources = Sources::new(worker, client, branches, (reads, true));
+    let mut sources = match route.copies {
+        Some(_) => sources.naming_tables(),
+        None => sources.for_client_text(),
+    };
+    let work = async {
+        sources.compute(route.copies.is_some());
+        for part in &route.parts {
+            let query = Selected {
+                order: &[],
+                shards: &part.shards,
+                select: &part.select,
+                params: &part.params,
+                time,
+            };
+            let batch = Batch::new(&part.table, &part.columns);
+            if from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await? > 0 {
+                return Ok(false);
+            }
+        }
+        if let Some(rest) = &route.copies {
+            let reading = (&mut sources, &mut budget);
+            copies(client, reading, scratch, (catalog, rest, bound), None).await?;
+        }
+        Ok(true)
+    };
+    let is_quiet = in_time(worker, work).await?;
     sources.close().await?;
-    Ok((budget.bytes, warnings))
+    Ok(is_quiet.then_some(budget.bytes))
 }
 
 /// Copies what shards select: all work at once, and their rows are taken as they come. Gives the number of

@@ -25,6 +25,8 @@ pub(in crate::exec) fn copying_settings(mut settings: Settings) -> Settings {
     settings.set("time_zone", "'+00:00'");
     // It would cut the answers of SHOW too.
     settings.set("sql_select_limit", "DEFAULT");
+    // Rows that differ behind it would be taken for repeats.
+    settings.set("max_sort_length", "DEFAULT");
     settings
 }
 

@@ -104,6 +104,12 @@ impl<'s> Sources<'s> {
         self
     }
 
+    /// What is sent may name tables without their database.
+    pub(super) fn naming_tables(mut self) -> Self {
+        self.names_tables = true;
+        self
+    }
+
     /// Says whether shards compute what is asked for next.
     pub(super) fn compute(&mut self, computes: bool) {
         self.computing = computes.then(|| {

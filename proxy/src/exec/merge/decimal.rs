@@ -7,7 +7,7 @@ const WORD_DIGITS: usize = 9;
 
 /// A decimal number: sign, digits, and how many of these stand behind the point.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Decimal {
+pub(in crate::exec) struct Decimal {
     negative: bool,
     /// Values 0 to 9, without zeros in front.
     digits: Vec<u8>,
@@ -16,7 +16,7 @@ pub(super) struct Decimal {
 
 impl Decimal {
     /// Reads what a server prints; `None` if it is something else.
-    pub(super) fn parse(text: &[u8]) -> Option<Self> {
+    pub(in crate::exec) fn parse(text: &[u8]) -> Option<Self> {
         let (negative, rest) = match text {
             [b'-', rest @ ..] => (true, rest),
             rest => (false, rest),
@@ -57,7 +57,7 @@ impl Decimal {
     }
 
     /// The sum.
-    pub(super) fn plus(&self, other: &Self) -> Self {
+    pub(in crate::exec) fn plus(&self, other: &Self) -> Self {
         let scale = self.scale.max(other.scale);
         let (a, b) = (self.scaled(scale), other.scaled(scale));
         let (negative, digits) = match self.negative == other.negative {
@@ -118,7 +118,7 @@ impl Decimal {
     }
 
     /// Which of two is smaller; digits behind the point that are zeros do not count.
-    pub(super) fn compare(&self, other: &Self) -> Ordering {
+    pub(in crate::exec) fn compare(&self, other: &Self) -> Ordering {
         let scale = self.scale.max(other.scale);
         let (a, b) = (self.scaled(scale), other.scaled(scale));
         let by_size = a.len().cmp(&b.len()).then_with(|| a.cmp(&b));
@@ -136,12 +136,12 @@ impl Decimal {
     }
 
     /// Digits in front of the point and behind it.
-    pub(super) fn precision(&self) -> usize {
+    pub(in crate::exec) fn precision(&self) -> usize {
         self.whole_digits() + self.scale
     }
 
     /// As a server prints it.
-    pub(super) fn text(&self) -> Vec<u8> {
+    pub(in crate::exec) fn text(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.digits.len() + 3);
         if self.negative {
             out.push(b'-');

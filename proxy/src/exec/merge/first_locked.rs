@@ -23,9 +23,6 @@ use shard::{Lease, RowStream, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How long a look waits for its connections: those who have them may all wait for one more.
-const LEASE_WAIT: Duration = Duration::from_secs(1);
-
 const COMMITTED: &str = "'READ-COMMITTED'";
 const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
 
@@ -123,7 +120,9 @@ async fn look(
     // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
     settings.set("lock_wait_timeout", "1");
     let settings = s.worker.intern(settings);
-    let leased = tokio::time::timeout(LEASE_WAIT, Beside::of(s, &route.shards, &settings));
+    // Those who have the connections may all wait for one more.
+    let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
+    let leased = tokio::time::timeout(wait, Beside::of(s, &route.shards, &settings));
     let Ok(Ok(mut beside)) = unless_ended(&s.worker, &s.io, &s.client.info, leased).await? else {
         return Ok(None);
     };

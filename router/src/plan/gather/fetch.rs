@@ -1,14 +1,15 @@
 //! Fetches: the reads that fill the copy of a table, each with the rows that some of its uses need.
 
 use crate::analyze::Analysis;
+use crate::analyze::different_rows::DifferentRows;
 use crate::analyze::first_rows::FirstRows;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::link::Link;
 use crate::analyze::restriction::Restriction;
 use crate::args::Args;
 use crate::plan::filter::FilterText;
-use catalog::Table;
-use sql::ident::quote_name;
+use catalog::{Table, TableName};
+use sql::ident::{quote_name, quote_qualified};
 
 /// Uses of one table whose conditions are put together.
 const USES_MAX: usize = 16;
@@ -20,6 +21,8 @@ struct TableUse {
     restrictions: Vec<Restriction>,
     links: Vec<Link>,
     first: Option<FirstRows>,
+    /// Rows that repeat others are not needed; with the table's name, in quotes.
+    different: Option<(DifferentRows, String)>,
 }
 
 /// All uses of a table in a statement: a row that one of them needs is needed.
@@ -69,9 +72,39 @@ impl Uses {
                 links: links.iter().filter(leads_here).cloned().collect(),
                 // Rows of another use could tie with the first ones, and lack their partners.
                 first: a.first_rows(instance).filter(|_| is_alone && !beyond_limit),
+                different: None,
             }
         });
         Some(Self(uses.collect()))
+    }
+
+    /// For a read that locks nothing: rows that repeat others stay behind. Rows that are looked up by their
+    /// partners are found faster than the whole table is grouped.
+    pub(super) fn leave_repeats(&mut self, a: &Analysis<'_>, table: &TableName) {
+        for own in self
+            .0
+            .iter_mut()
+            .filter(|u| u.links.is_empty() && u.first.is_none())
+        {
+            let name = quote_qualified(&table.database, &table.table);
+            own.different = a.different_rows(own.instance).map(|rows| (rows, name));
+        }
+    }
+
+    /// Takes out instances that get no copies; gives those that are left.
+    pub(super) fn remove(
+        &mut self,
+        a: &Analysis<'_>,
+        gone: &[TableInstanceId],
+    ) -> Vec<TableInstanceId> {
+        self.0.retain(|u| !gone.contains(&u.instance));
+        for own in &mut self.0 {
+            own.links.retain(|l| !gone.contains(&l.from.0));
+        }
+        if let [only] = &mut self.0[..] {
+            only.first = a.first_rows(only.instance);
+        }
+        self.0.iter().map(|u| u.instance).collect()
     }
 
     /// The fetches with the values of an execution: one for each use where links may help, else one for all.
@@ -97,14 +130,56 @@ impl TableUse {
         let sent: Vec<_> = all.filter_map(|r| FilterText::of(r, args)).collect();
         let is_exact = sent.len() == self.restrictions.len();
         let first = self.first.as_ref().filter(|_| is_exact);
+        let mut filter = FilterText::joined(sent, " AND ");
+        if let Some((rows, table)) = self.different.as_ref().filter(|_| is_exact) {
+            filter = Some(first_of_each(rows, table, filter));
+        }
         TableFetch {
             serves: vec![self.instance],
-            filter: FilterText::joined(sent, " AND "),
+            filter,
             links: self.links.clone(),
             first: first.and_then(|first| order_and_limit(first, args)),
             is_total: first.is_some_and(|first| first.is_total),
         }
     }
+}
+
+/// The condition for the first of all rows that satisfy `filter` and are equal in some columns.
+fn first_of_each(rows: &DifferentRows, table: &str, filter: Option<FilterText>) -> FilterText {
+    let value = |(name, is_text): &(String, bool)| match is_text {
+        true => format!("CAST({} AS BINARY)", quote_name(name)),
+        false => quote_name(name),
+    };
+    let values = Vec::from_iter(rows.columns.iter().map(value)).join(", ");
+    let key = Vec::from_iter(rows.key.iter().map(|c| quote_name(c))).join(", ");
+    let by = |words: &str| match values.is_empty() {
+        true => String::new(),
+        false => format!("{words} BY {values}"),
+    };
+    let (items, tail) = match rows.has_number_as_key {
+        true => (
+            format!("MIN({key}) AS {key}"),
+            format!("{}) AS first_rows", by(" GROUP")),
+        ),
+        false => (
+            format!(
+                "{key}, ROW_NUMBER() OVER ({} ORDER BY {key}) AS __shardwright_n",
+                by("PARTITION")
+            ),
+            ") AS first_rows WHERE __shardwright_n = 1".to_string(),
+        ),
+    };
+    let mut out = FilterText::plain(format!(
+        "({key}) IN (SELECT {key} FROM (SELECT {items} FROM {table}"
+    ));
+    if let Some(filter) = filter {
+        out.text.extend_from_slice(b" WHERE ");
+        out.text.extend_from_slice(&filter.text);
+        out.params = filter.params;
+    }
+    out.text.extend_from_slice(tail.as_bytes());
+    out.text.push(b')');
+    out
 }
 
 fn order_and_limit(first: &FirstRows, args: &Args<'_>) -> Option<String> {

@@ -3,14 +3,14 @@
 use super::{Combine, Hidden, Key, Limit, Merge, Tail};
 use crate::analyze::Analysis;
 use crate::analyze::block::{
-    Block, BlockKind, Body, ItemKind, Meaning, NamedColumn, OrderItem, Piece, Query,
+    Block, BlockId, BlockKind, Body, ItemKind, Meaning, NamedColumn, OrderItem, Piece, Query,
 };
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
 use crate::analyze::origin::Origin;
 use crate::args::Source;
-use crate::functions::{BuiltIn, RowScope};
+use crate::functions::BuiltIn;
 use catalog::definition::TableDefinition;
 use sql::ident::quote_name;
 use sql::{Op, TokenKind, TokenRange};
@@ -39,25 +39,43 @@ impl<'s, 'a> Finder<'s, 'a> {
         let Body::Block(id) = query.body else {
             return None;
         };
-        let block = &a.blocks[id];
-        let BlockKind::Select(select) = block.kind else {
-            return None;
-        };
-        let plain = a.doubt.is_none()
+        let has_windows = a
+            .calls
+            .iter()
+            .any(|c| c.combines_rows() && !c.is_aggregate());
+        let is_of_shards = a.by_key.is_some() || query.ctes.is_empty() && !has_windows;
+        Self::of_block(a, id).filter(|_| is_of_shards && Self::knows_all(a))
+    }
+
+    /// True if all of a statement has a meaning here, and each of its functions gives the same wherever it runs.
+    fn knows_all(a: &Analysis<'_>) -> bool {
+        let is_steady = |f: BuiltIn| !f.effects.counter && !f.effects.random;
+        a.doubt.is_none()
             && a.is_understood
             && !a.has_odd_syntax
-            && (query.ctes.is_empty() || a.by_key.is_some())
-            && query.ast.fetch.is_none()
-            && select.into.is_none()
-            && !block.has_rollup
-            && !a.blocks.iter().any(|b| b.aggregates_around);
-        let calls = a.calls.iter().all(|c| {
-            let is_window = |f: BuiltIn| c.is_windowed || f.kind == RowScope::Window;
-            c.function.is_some_and(|f| {
-                (a.by_key.is_some() || !is_window(f)) && !f.effects.counter && !f.effects.random
-            })
-        });
-        (plain && calls).then_some(Self {
+            && !a.blocks.iter().any(|b| b.aggregates_around)
+            && a.calls.iter().all(|c| c.function.is_some_and(is_steady))
+    }
+
+    /// The same, and its SELECTs can be looked at one by one: a server may take an ORDER BY behind
+    /// parentheses for that of the SELECT in them.
+    pub(super) fn knows_all_blocks(a: &Analysis<'_>) -> bool {
+        let is_plain = |p: &Piece<'_>| p.calls.is_empty() && p.queries.is_empty();
+        let mut others = a
+            .queries
+            .iter()
+            .filter(|q| !matches!(q.body, Body::Block(_)));
+        Self::knows_all(a) && others.all(|q| q.pieces().into_iter().all(is_plain))
+    }
+
+    /// For one SELECT of a statement.
+    pub(super) fn of_block(a: &'s Analysis<'a>, id: BlockId) -> Option<Self> {
+        let block = &a.blocks[id];
+        let (BlockKind::Select(select), query) = (block.kind, &a.queries[block.query?]) else {
+            return None;
+        };
+        let plain = query.ast.fetch.is_none() && select.into.is_none() && !block.has_rollup;
+        plain.then_some(Self {
             a,
             query,
             block,
@@ -148,6 +166,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             tail,
             limit,
             groups: None,
+            other_parts: Vec::new(),
             looks_first: false,
             equal: self.equal,
         })

@@ -87,6 +87,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             keys,
             tail,
             limit,
+            other_parts: Vec::new(),
             looks_first: false,
             groups: Some(GroupMerge {
                 keys: groups.len(),

@@ -207,9 +207,9 @@ impl Merge {
             end..end
         };
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range);
-        let added = self.added(args);
-        if !added.is_empty() {
-            splices.replace(behind(self.last_item), added);
+        let others = self.other_parts.iter().map(|(at, hidden)| (*at, hidden));
+        for (last_item, hidden) in others.chain([(self.last_item, &self.hidden)]) {
+            splices.replace(behind(last_item), Self::added(hidden, args));
         }
         if let Some((token, range)) = self.tail.group_also {
             let is_more = self.groups.as_ref().is_some_and(|g| g.keys > 0);
@@ -257,10 +257,10 @@ impl Merge {
     }
 
     /// The columns that are added, with a comma in front of each.
-    fn added(&self, args: &Args<'_>) -> Vec<u8> {
+    fn added(columns: &[Hidden], args: &Args<'_>) -> Vec<u8> {
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range);
         let mut added = Vec::new();
-        for (n, hidden) in self.hidden.iter().enumerate() {
+        for (n, hidden) in columns.iter().enumerate() {
             added.extend_from_slice(b", ");
             match hidden {
                 Hidden::Column(name) => added.extend_from_slice(name.as_bytes()),

@@ -1,0 +1,81 @@
+//! The aggregate of all rows from those of each shard, written as a constant of its type.
+
+use crate::exec::merge::decimal::Decimal;
+use crate::exec::partial::DIGITS_MAX;
+use catalog::temporal::DateTime;
+use router::plan::merge::SubqueryRoute;
+use wire::column::{ResultColumn, column_type as t};
+
+const UNSIGNED_FLAG: u16 = 1 << 5;
+
+/// `values` are those that are not NULL. `None` if no constant means exactly the same.
+pub(super) fn constant(
+    (subquery, function): (&SubqueryRoute, &str),
+    column: &ResultColumn,
+    values: &[String],
+) -> Option<String> {
+    match subquery.of_moments {
+        true => moment(function, column, values),
+        false => number((function, subquery.is_bare), column, values),
+    }
+}
+
+fn moment(function: &str, column: &ResultColumn, values: &[String]) -> Option<String> {
+    let (word, kind) = match column.kind {
+        t::DATE => ("DATE", "DATE".to_string()),
+        t::DATETIME => ("TIMESTAMP", format!("DATETIME({})", column.decimals)),
+        _ => return None,
+    };
+    // Their digits stand in fixed places.
+    let value = match function {
+        "MIN" => values.iter().min(),
+        "MAX" => values.iter().max(),
+        _ => return None,
+    };
+    match value {
+        Some(value) => DateTime::parse(value).map(|_| format!("{word} '{value}'")),
+        None => Some(format!("CAST(NULL AS {kind})")),
+    }
+}
+
+fn number(
+    (function, is_bare): (&str, bool),
+    column: &ResultColumn,
+    values: &[String],
+) -> Option<String> {
+    let is_unsigned = column.flags & UNSIGNED_FLAG != 0;
+    let kind = match column.kind {
+        t::TINY | t::SHORT | t::INT24 | t::LONG | t::LONGLONG if is_unsigned => {
+            "UNSIGNED".to_string()
+        }
+        t::TINY | t::SHORT | t::INT24 | t::LONG | t::LONGLONG => "SIGNED".to_string(),
+        // A sum that has all digits that there can be may be cut already.
+        t::NEWDECIMAL if column.length <= DIGITS_MAX => {
+            let marks = u32::from(column.decimals > 0) + u32::from(!is_unsigned);
+            format!(
+                "DECIMAL({}, {})",
+                column.length.checked_sub(marks)?,
+                column.decimals
+            )
+        }
+        _ => return None,
+    };
+    // ZEROFILL shows in texts that are made of it.
+    let is_plain = |text: &String, n: &Decimal| n.text() == text.as_bytes();
+    let numbers = values
+        .iter()
+        .map(|v| Decimal::parse(v.as_bytes()).filter(|n| is_plain(v, n)));
+    let numbers = numbers.collect::<Option<Vec<_>>>()?.into_iter();
+    let value = match function {
+        "MIN" => numbers.min_by(Decimal::compare),
+        "MAX" => numbers.max_by(Decimal::compare),
+        _ => numbers.reduce(|sum, n| sum.plus(&n)),
+    };
+    Some(
+        match value.map(|v| String::from_utf8_lossy(&v.text()).into_owned()) {
+            // Plain numbers can choose a shard, and go ahead of copies.
+            Some(value) if is_bare => value,
+            value => format!("CAST({} AS {kind})", value.as_deref().unwrap_or("NULL")),
+        },
+    )
+}

@@ -1,0 +1,203 @@
+//! One SELECT whose aggregates shards compute: what they are asked, and what adds their answers up.
+
+use crate::analyze::instance::TableInstanceId;
+use crate::args::Args;
+use crate::plan::forward::Shards;
+use crate::plan::gather::NO_LIMIT;
+use catalog::TableName;
+use sql::ident::{quote_name, quote_qualified};
+use sql::splice::{Splices, excerpt};
+use sql::{TokenKind, TokenRange};
+
+/// The table that holds what shards send; further ones have a number behind it.
+const TABLE: &str = "__shardwright_partial";
+
+/// A SELECT that is finished on aggregates of its groups.
+#[derive(Debug, Clone)]
+pub(in crate::plan::merge) struct Part {
+    pub instance: TableInstanceId,
+    pub table: TableName,
+    pub alias: String,
+    /// Columns that it names outside of aggregates.
+    pub columns: Vec<GroupColumn>,
+    /// Further ones, whose different values it counts.
+    pub counted: Vec<GroupColumn>,
+    /// Its other aggregates.
+    pub calls: Vec<Aggregate>,
+    /// FROM with WHERE.
+    pub source: TokenRange,
+}
+
+/// A column that shards group by.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::plan::merge) struct GroupColumn {
+    pub name: String,
+    /// Equal values may look different.
+    pub is_text: bool,
+}
+
+/// An aggregate function and where it stands.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::plan::merge) struct Aggregate {
+    pub function: &'static str,
+    pub whole: TokenRange,
+    pub arguments: TokenRange,
+}
+
+/// What shards send for one SELECT in one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartRoute {
+    /// Where the rows are.
+    pub shards: Shards,
+    /// The table for what they send.
+    pub table: TableName,
+    /// Its columns.
+    pub columns: Vec<String>,
+    /// Behind those that shards group by, so many, stand aggregates.
+    pub groups: usize,
+    /// Those with sums, which are exact as DECIMAL alone.
+    pub sums: Vec<usize>,
+    /// A query that has these columns and needs no parameters.
+    pub definition: Vec<u8>,
+    /// What each shard is asked.
+    pub select: Vec<u8>,
+    /// Numbers of the client's parameters in it.
+    pub params: Vec<u16>,
+    /// Says 1 if texts that count as equal look different; `None` without texts.
+    pub ambiguity: Option<String>,
+}
+
+impl Aggregate {
+    /// The functions that shards compute for it, each with its call.
+    pub(in crate::plan::merge) fn on_shards(
+        &self,
+        args: &Args<'_>,
+    ) -> Vec<(&'static str, Vec<u8>)> {
+        let call = |function: &'static str| {
+            let arguments = excerpt(args.text, args.tokens, self.arguments);
+            (
+                function,
+                [function.as_bytes(), b"(", &arguments, b")"].concat(),
+            )
+        };
+        match self.function {
+            "AVG" => vec![call("SUM"), call("COUNT")],
+            function => vec![call(function)],
+        }
+    }
+
+    /// What adds these up, from the column `n` on; `may_be_empty` if shards may send no row at all.
+    fn finish(&self, n: usize, may_be_empty: bool) -> String {
+        let column = |n| quote_name(&column_name(n));
+        match self.function {
+            "COUNT" if may_be_empty => format!("CAST(COALESCE(SUM({}), 0) AS SIGNED)", column(n)),
+            "COUNT" => format!("CAST(SUM({}) AS SIGNED)", column(n)),
+            "AVG" => format!(
+                "(SUM({}) / NULLIF(CAST(SUM({}) AS SIGNED), 0))",
+                column(n),
+                column(n + 1)
+            ),
+            function => format!("{function}({})", column(n)),
+        }
+    }
+}
+
+fn column_name(n: usize) -> String {
+    format!("__shardwright_{n}")
+}
+
+impl Part {
+    /// MySQL goes on from an average with other digits than from its quotient.
+    pub(in crate::plan::merge) fn has_average(&self) -> bool {
+        self.calls.iter().any(|c| c.function == "AVG")
+    }
+
+    /// For an execution, as the part with this number; `splices` make the client's text read what shards send.
+    pub(super) fn route(
+        &self,
+        args: &Args<'_>,
+        (number, shards): (usize, Shards),
+        splices: &mut Splices,
+    ) -> PartRoute {
+        let table = match number {
+            0 => TableName::new(&self.table.database, TABLE),
+            n => TableName::new(&self.table.database, format!("{TABLE}_{n}")),
+        };
+        let alias = quote_name(&self.alias);
+        let grouped = self.columns.iter().chain(&self.counted);
+        let mut columns: Vec<String> = grouped.map(|c| c.name.clone()).collect();
+        let own = |c: &String| format!("{alias}.{}", quote_name(c));
+        let groups: Vec<String> = columns.iter().map(own).collect();
+        let (mut items, mut sums) = (groups.join(", ").into_bytes(), Vec::new());
+        let mut n = 0;
+        for call in &self.calls {
+            let finish = call.finish(n, !self.counted.is_empty());
+            splices.replace(call.whole.bytes(args.tokens), finish);
+            for (function, text) in call.on_shards(args) {
+                if function == "SUM" {
+                    sums.push(columns.len());
+                }
+                if !items.is_empty() {
+                    items.extend_from_slice(b", ");
+                }
+                items.extend_from_slice(&text);
+                items.extend_from_slice(format!(" AS {}", quote_name(&column_name(n))).as_bytes());
+                columns.push(column_name(n));
+                n += 1;
+            }
+        }
+        let name = quote_qualified(&table.database, &table.table);
+        splices.replace(
+            self.source.bytes(args.tokens),
+            format!("FROM {name} AS {alias}"),
+        );
+        let group_by = match groups.is_empty() {
+            true => " ".to_string(),
+            false => format!(" GROUP BY {} ", groups.join(", ")),
+        };
+        let select = |source: &[u8], tail: &str| {
+            let tail = format!("{group_by}{tail}");
+            [b"SELECT ", &items[..], b" ", source, tail.as_bytes()].concat()
+        };
+        let real = quote_qualified(&self.table.database, &self.table.table);
+        PartRoute {
+            shards,
+            columns,
+            groups: groups.len(),
+            sums,
+            definition: select(format!("FROM {real} AS {alias}").as_bytes(), "LIMIT 0"),
+            select: select(&excerpt(args.text, args.tokens, self.source), NO_LIMIT),
+            params: params_where(args, |at| self.source.holds(at)),
+            ambiguity: self.ambiguity(&name),
+            table,
+        }
+    }
+
+    fn ambiguity(&self, table: &str) -> Option<String> {
+        let texts = self.columns.iter().filter(|c| c.is_text);
+        let texts: Vec<String> = texts.map(|c| quote_name(&c.name)).collect();
+        let differs = texts
+            .iter()
+            .map(|c| format!("COUNT(DISTINCT HEX({c})) > 1"));
+        let differs: Vec<String> = differs.collect();
+        let (texts_listed, differs) = (texts.join(", "), differs.join(" OR "));
+        (!texts.is_empty()).then(|| {
+            format!(
+                "SELECT EXISTS (SELECT 1 FROM {table} GROUP BY {texts_listed} HAVING {differs})"
+            )
+        })
+    }
+}
+
+/// Numbers of the parameters whose places are wanted.
+pub(in crate::plan::merge) fn params_where(
+    args: &Args<'_>,
+    is_wanted: impl Fn(TokenRange) -> bool,
+) -> Vec<u16> {
+    let params = args.tokens.iter().zip(0u32..);
+    let params = params
+        .filter(|(t, _)| t.kind == TokenKind::Param)
+        .zip(0u16..);
+    let wanted = params.filter(|((_, at), _)| is_wanted(TokenRange::new(*at, at + 1)));
+    wanted.map(|(_, n)| n).collect()
+}
