@@ -39,7 +39,7 @@ pub(crate) async fn leftovers(
 }
 
 /// Makes what every shard has: databases as they are where their single tables live, sharded tables without
-/// rows, stored functions, and triggers of sharded tables.
+/// rows, stored routines, and triggers of sharded tables.
 pub(crate) async fn fill(
     login: &Login,
     catalog: &Catalog,
@@ -85,8 +85,8 @@ pub(crate) async fn fill(
             copied
                 .map_err(|e| format!("cannot make those who defined functions of {name}: {e}"))?;
         }
-        let made = target.functions(home, name).await;
-        made.map_err(|e| format!("cannot make the functions of {name}: {e}"))?;
+        let made = target.routines(home, name).await;
+        made.map_err(|e| format!("cannot make the routines of {name}: {e}"))?;
     }
     // Reference tables have none.
     let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
@@ -147,15 +147,15 @@ impl Target<'_> {
         }
     }
 
-    /// Functions of a database, which a statement may call on any shard.
-    async fn functions(&mut self, home: &str, database: &str) -> Result<(), String> {
+    /// Functions of a database, which a statement may call on any shard, and the procedures that they may call.
+    async fn routines(&mut self, home: &str, database: &str) -> Result<(), String> {
         let list = format!(
-            "SELECT ROUTINE_NAME, SQL_MODE FROM information_schema.ROUTINES \
-             WHERE ROUTINE_TYPE = 'FUNCTION' AND ROUTINE_SCHEMA = {}",
+            "SELECT ROUTINE_TYPE, ROUTINE_NAME, SQL_MODE FROM information_schema.ROUTINES \
+             WHERE ROUTINE_TYPE IN ('FUNCTION', 'PROCEDURE') AND ROUTINE_SCHEMA = {}",
             quote_string(database, false)
         );
         for row in self.ask(home, &list).await? {
-            let [name, mode] = row.as_slice() else {
+            let [kind, name, mode] = row.as_slice() else {
                 continue;
             };
             let name = format!("{}.{}", quote_name(database), quote_name(name));
@@ -165,8 +165,8 @@ impl Target<'_> {
                 quote_string(mode, false)
             ))
             .await?;
-            self.run(&format!("DROP FUNCTION IF EXISTS {name}")).await?;
-            self.copy(home, &format!("SHOW CREATE FUNCTION {name}"), 2)
+            self.run(&format!("DROP {kind} IF EXISTS {name}")).await?;
+            self.copy(home, &format!("SHOW CREATE {kind} {name}"), 2)
                 .await?;
         }
         Ok(())

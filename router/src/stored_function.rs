@@ -10,13 +10,12 @@ use catalog::{SameName, TableName};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 
-/// Words by which a body reaches tables, sequences, procedures, the transaction or the session.
-const REACHING: [&str; 19] = [
+/// Words by which a body reaches tables, sequences, the transaction or the session.
+const REACHING: [&str; 18] = [
     "UPDATE",
     "DELETE",
     "INSERT",
     "REPLACE",
-    "CALL",
     "TABLE",
     "CREATE",
     "DROP",
@@ -60,6 +59,8 @@ pub struct StoredFunction {
     pub allows: StoredCalls,
     /// Stored functions that it calls.
     pub calls: Vec<TableName>,
+    /// Procedures that it calls, which are judged the same way.
+    pub procedures: Vec<TableName>,
 }
 
 /// The stored functions that a statement may call; `None` if the database of one is not known, or one has
@@ -77,7 +78,7 @@ pub fn called(
 }
 
 impl StoredFunction {
-    /// Reads what SHOW CREATE FUNCTION says of a function of this database; `None` if it may use more than
+    /// Reads what SHOW CREATE FUNCTION says of a function of this database, or the same of a procedure; `None` if it may use more than
     /// its arguments.
     pub fn read((create, sql_mode): (&str, &str), database: &str, flavor: Flavor) -> Option<Self> {
         let (text, mode) = (create.as_bytes(), LexMode::from_sql_mode(sql_mode));
@@ -87,7 +88,7 @@ impl StoredFunction {
         let head = lexed
             .tokens
             .iter()
-            .position(|t| is_word(text, *t, b"FUNCTION"))?;
+            .position(|t| is_word(text, *t, b"FUNCTION") || is_word(text, *t, b"PROCEDURE"))?;
         let is_aggregate = is_word(text, *lexed.tokens.get(head.checked_sub(1)?)?, b"AGGREGATE");
         // From the parenthesis behind its name on.
         let tokens = lexed.tokens.get(head + 2..)?;
@@ -101,7 +102,20 @@ impl StoredFunction {
         let calls = stored_calls(text, tokens, flavor);
         let calls = calls
             .filter(|at| !words.is(*at, &NO_CALLS) || words.is_op(at.wrapping_sub(1), Op::Dot));
-        Some(Self {
+        let calls = calls.filter(|at| !words.is_procedure(*at));
+        let procedure = |(own, name): (Option<String>, _)| {
+            TableName::new(own.as_deref().unwrap_or(database), name)
+        };
+        let procedures = Vec::from_iter(
+            crate::routine::called(text, tokens)
+                .into_iter()
+                .map(procedure),
+        );
+        let named = (0..tokens.len())
+            .filter(|at| words.is(*at, &["CALL"]))
+            .count();
+        (procedures.len() == named).then_some(Self {
+            procedures,
             allows: match is_aggregate || t.non_deterministic {
                 true => StoredCalls::OnCopies,
                 false => StoredCalls::ByRow,
@@ -131,6 +145,16 @@ impl Words<'_> {
 
     fn name(self, at: usize) -> Option<String> {
         name_of(self.text, *self.tokens.get(at)?)
+    }
+
+    /// True for a name behind CALL.
+    fn is_procedure(self, at: usize) -> bool {
+        let back = if self.is_op(at.wrapping_sub(1), Op::Dot) {
+            3
+        } else {
+            1
+        };
+        self.is(at.wrapping_sub(back), &["CALL"])
     }
 
     /// The function whose name stands here.
@@ -181,7 +205,7 @@ impl Words<'_> {
     fn declared(self) -> Vec<String> {
         let parameters = self.items(1).into_iter();
         let mut places: Vec<usize> = parameters
-            .map(|at| at + usize::from(self.is(at, &["IN"])))
+            .map(|at| at + usize::from(self.is(at, &["IN", "OUT", "INOUT"])))
             .collect();
         let compound = ["BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"];
         let first = (0..self.tokens.len()).find(|at| self.is(*at, &compound));
@@ -256,6 +280,12 @@ mod tests {
         );
         let calls = read("FUNCTION", "RETURN (g(x) + e.h(y))").unwrap().calls;
         assert_eq!(calls, [TableName::new("d", "g"), TableName::new("e", "h")]);
+        let f = read("FUNCTION", "BEGIN CALL p(g(x)); CALL e.q; RETURN 1; END").unwrap();
+        assert_eq!(f.calls, [TableName::new("d", "g")]);
+        assert_eq!(
+            f.procedures,
+            [TableName::new("d", "p"), TableName::new("e", "q")]
+        );
     }
 
     #[test]
@@ -264,7 +294,6 @@ mod tests {
             "RETURN (SELECT COUNT(*) FROM t)",
             "RETURN TRIM((SELECT a FROM t))",
             "BEGIN INSERT t VALUES (1); RETURN 1; END",
-            "BEGIN CALL p(); RETURN 1; END",
             "BEGIN DECLARE a TYPE OF t.a; RETURN 1; END",
             "BEGIN SET x = 1, time_zone = '+01:00'; RETURN 1; END",
             "BEGIN DECLARE EXIT HANDLER FOR 1062 SET x = 1, time_zone = '+01:00'; RETURN 1; END",

@@ -32,6 +32,18 @@ INSERT INTO u SELECT 900 + g, g, squares(v) FROM t GROUP BY g
 SELECT * FROM t ORDER BY id
 SELECT * FROM u ORDER BY id
 SELECT * FROM ref ORDER BY id
+-- Procedures without tables are there for functions, wherever these run.
+CREATE PROCEDURE doubled(IN x INT, OUT y INT, INOUT n INT) BEGIN SET y = x * 2, n = n + 1; END
+CREATE FUNCTION calls(x INT) RETURNS INT DETERMINISTIC BEGIN DECLARE y, n INT DEFAULT 1; CALL doubled(f(x), y, n); RETURN y + n; END
+SELECT calls(v) FROM t WHERE id = 1
+SELECT calls(v) FROM t WHERE id = 4
+SELECT id, calls(v) FROM t ORDER BY id
+UPDATE t SET v = calls(g)
+CREATE OR REPLACE PROCEDURE doubled(IN x INT, OUT y INT, INOUT n INT) SET y = x * 3
+SELECT SUM(v), SUM(calls(v)) FROM t
+DROP PROCEDURE doubled
+SELECT calls(v) FROM t WHERE id = 1
+SELECT calls(v) FROM t WHERE id = 4
 -- Each execution goes by the definition of its time.
 sorted: SELECT f(v) FROM t
 DROP FUNCTION f

@@ -15,7 +15,8 @@ async fn a_new_shard_has_what_every_shard_has() {
         "CREATE TABLE a_orders (id INT, u INT, PRIMARY KEY (u, id), FOREIGN KEY (u) REFERENCES users (id)) \
          SHARD BY HASH (u)",
         "CREATE TABLE lone (id INT PRIMARY KEY)",
-        "CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC RETURN x + 1",
+        "CREATE PROCEDURE next_of(INOUT x INT) SET x = x + 1",
+        "CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC BEGIN CALL next_of(x); RETURN x; END",
     ])
     .await;
     let server = Cluster::start("joining", 1, &[]);

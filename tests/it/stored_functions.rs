@@ -11,6 +11,11 @@ async fn with_objects() -> Conn {
         "CREATE TABLE lone (id INT PRIMARY KEY)",
         "INSERT INTO t SELECT seq, seq FROM seq_1_to_8",
         "CREATE SEQUENCE s",
+        "CREATE PROCEDURE reading(OUT n INT) SELECT COUNT(*) INTO n FROM lone",
+        "CREATE PROCEDURE setting() SET @n = 1",
+        "CREATE FUNCTION by_reading() RETURNS INT READS SQL DATA BEGIN DECLARE n INT; CALL reading(n); \
+         RETURN n; END",
+        "CREATE FUNCTION by_setting() RETURNS INT NO SQL BEGIN CALL setting; RETURN 1; END",
         "CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC RETURN x + 1",
         "CREATE FUNCTION cn() RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM lone)",
         "CREATE FUNCTION through() RETURNS INT READS SQL DATA RETURN cn() + 1",
@@ -24,7 +29,15 @@ async fn with_objects() -> Conn {
 #[tokio::test]
 async fn functions_with_tables_or_variables_are_refused_over_several_shards() {
     let mut c = with_objects().await;
-    for call in ["cn()", "through()", "counts()", "f(cn())", "nowhere()"] {
+    for call in [
+        "cn()",
+        "through()",
+        "counts()",
+        "f(cn())",
+        "nowhere()",
+        "by_reading()",
+        "by_setting()",
+    ] {
         for sql in [
             format!("SELECT {call} FROM t"),
             format!("UPDATE t SET v = {call}"),
@@ -51,6 +64,7 @@ async fn what_the_default_shard_alone_has_is_not_said_to_be_missing() {
     for statement in [
         "SELECT cn() FROM t WHERE id = @",
         "SELECT through() FROM t WHERE id = @",
+        "SELECT by_reading() FROM t WHERE id = @",
         "SELECT NEXTVAL(s) FROM t WHERE id = @",
         "UPDATE t SET v = NEXTVAL(s) WHERE id = @",
         "REPLACE INTO t VALUES (@, cn())",

@@ -1,4 +1,5 @@
-//! Stored functions without tables are on every shard: any statement can call them where its rows are.
+//! Stored functions without tables are on every shard: any statement can call them where its rows are. So are
+//! such procedures, for the functions that call them.
 
 use super::on_shard::Ends;
 use super::{Change, Defines};
@@ -13,7 +14,7 @@ use sql::ident::quote_name;
 /// ER_SP_DOES_NOT_EXIST: an earlier version made it on one shard only.
 const MISSING: u16 = 1305;
 
-/// What a statement does to a function; `None` if it is about something else.
+/// What a statement does to a routine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verb {
     /// CREATE, of a name that nobody has.
@@ -24,7 +25,8 @@ enum Verb {
     Change,
 }
 
-fn verb(run: Run<'_>) -> Option<Verb> {
+/// With FUNCTION or PROCEDURE; `None` if the statement is about something else.
+fn verb(run: Run<'_>) -> Option<(Verb, &'static str)> {
     let tokens = &run.lexed.tokens;
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
     let kinds: [&[u8]; 6] = [
@@ -36,18 +38,19 @@ fn verb(run: Run<'_>) -> Option<Verb> {
         b"PACKAGE",
     ];
     let kind = (0..tokens.len()).find(|i| kinds.iter().any(|k| is(*i, k)))?;
-    if !is(kind, b"FUNCTION") {
-        return None;
-    }
-    match is(0, b"CREATE") {
-        true if is(1, b"OR") || is(kind + 1, b"IF") => Some(Verb::Put),
-        true => Some(Verb::Create),
-        false => Some(Verb::Change),
-    }
+    let routine = ["FUNCTION", "PROCEDURE"]
+        .into_iter()
+        .find(|k| is(kind, k.as_bytes()))?;
+    let verb = match is(0, b"CREATE") {
+        true if is(1, b"OR") || is(kind + 1, b"IF") => Verb::Put,
+        true => Verb::Create,
+        false => Verb::Change,
+    };
+    Some((verb, routine))
 }
 
 impl Change<'_> {
-    /// Does on the other shards what was done to a function on its database's own. One that uses tables is
+    /// Does on the other shards what was done to a routine on its database's own. One that uses tables is
     /// there alone: the others must not keep an earlier one of its name.
     pub(super) async fn on_other_shards(
         &mut self,
@@ -55,7 +58,7 @@ impl Change<'_> {
         (home, uses_tables): (ShardId, bool),
         run: Run<'_>,
     ) -> Result<(), Stop> {
-        let Some(verb) = verb(run) else {
+        let Some((verb, kind)) = verb(run) else {
             return Ok(());
         };
         let database = name.database.as_deref().or(self.client.database.name());
@@ -64,7 +67,7 @@ impl Change<'_> {
             .chain([&*name.name])
             .map(quote_name)
             .collect();
-        let drop = format!("DROP FUNCTION IF EXISTS {}", quoted.join("."));
+        let drop = format!("DROP {kind} IF EXISTS {}", quoted.join("."));
         let mut shards = self.worker.catalog().shard_ids();
         shards.retain(|s| *s != home);
         if uses_tables && verb != Verb::Change {
@@ -91,7 +94,7 @@ impl Change<'_> {
             };
             let made = match ready {
                 Ok(()) => self
-                    .function_on(shard, verb, &sql, &drop)
+                    .routine_on(shard, verb, &sql, &drop)
                     .await
                     .map_err(Stop::from),
                 Err(e) => Err(e),
@@ -100,7 +103,7 @@ impl Change<'_> {
                 // A function that only some shards have would answer by where its rows are.
                 for shard in done.into_iter().filter(|_| verb == Verb::Create) {
                     if let Err(error) = self.run_on(shard, &drop, Ends::WithKill).await {
-                        tracing::warn!(%error, drop, "a function stays on some shards only");
+                        tracing::warn!(%error, drop, "a routine stays on some shards only");
                     }
                 }
                 return Err(e);
@@ -110,7 +113,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    async fn function_on(
+    async fn routine_on(
         &mut self,
         shard: ShardId,
         verb: Verb,

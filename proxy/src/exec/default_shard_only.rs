@@ -1,4 +1,4 @@
-//! Sequences, and stored functions that use tables, are on the default shard of their database. Another
+//! Sequences, and stored routines that use tables, are on the default shard of their database. Another
 //! shard says that they do not exist, which is not so for the client.
 
 use super::Run;
@@ -11,7 +11,7 @@ use sql::ident::quote_qualified;
 use wire::reply::ErrPacket;
 
 /// ER_SP_DOES_NOT_EXIST.
-const NO_FUNCTION: u16 = 1305;
+const NO_ROUTINE: u16 = 1305;
 /// ER_NO_SUCH_TABLE, which a sequence is.
 const NO_TABLE: u16 = 1146;
 /// Bytes of an ERR packet in front of its message: its header, code and SQLSTATE.
@@ -27,7 +27,7 @@ pub(super) async fn explain(s: &mut Session, done: Done, run: Run<'_>) -> Done {
         }
         Err(_) => (None, None),
     };
-    let Some(((name, is_function), mark)) = err.and_then(missing).zip(mark) else {
+    let Some(((name, kind), mark)) = err.and_then(missing).zip(mark) else {
         return done;
     };
     let Some(home) = run.catalog.default_shard(Some(&name.database)) else {
@@ -37,16 +37,19 @@ pub(super) async fn explain(s: &mut Session, done: Done, run: Run<'_>) -> Done {
     let is_there = async {
         let mut lease = own_lease(s, home).await?;
         let quoted = quote_qualified(&name.database, &name.table);
-        Ok::<_, Stop>(match is_function {
-            true => lease.conn()?.function_definition(&quoted).await?.is_some(),
-            false => lease.conn()?.has_sequence(&name).await?,
+        Ok::<_, Stop>(match kind {
+            "function" | "procedure" => lease
+                .conn()?
+                .routine_definition(kind, &quoted)
+                .await?
+                .is_some(),
+            _ => lease.conn()?.has_sequence(&name).await?,
         })
     };
     if !is_there.await.unwrap_or(false) {
         return done;
     }
     s.io.rewind(mark);
-    let kind = if is_function { "function" } else { "sequence" };
     let (object, shard) = (
         format!("the {kind} {name}"),
         run.catalog.shard_name(home).to_string(),
@@ -62,14 +65,17 @@ fn queued_at(io: &ClientIo, err: &ErrPacket) -> Option<(usize, u8)> {
     (ErrPacket::decode(io.payload_behind(mark)).ok()? == *err).then_some(mark)
 }
 
-/// What a server did not find, and true if that is a function.
-fn missing(err: &ErrPacket) -> Option<(TableName, bool)> {
-    let (before, behind) = match err.code {
-        NO_FUNCTION => ("FUNCTION ", " does not exist"),
-        NO_TABLE => ("Table '", "' doesn't exist"),
+/// What a server did not find, and its kind.
+fn missing(err: &ErrPacket) -> Option<(TableName, &'static str)> {
+    let (kind, before, behind) = match err.code {
+        NO_ROUTINE if err.message.starts_with("PROCEDURE") => {
+            ("procedure", "PROCEDURE ", " does not exist")
+        }
+        NO_ROUTINE => ("function", "FUNCTION ", " does not exist"),
+        NO_TABLE => ("sequence", "Table '", "' doesn't exist"),
         _ => return None,
     };
     let name = err.message.strip_prefix(before)?.strip_suffix(behind)?;
     let (database, name) = name.split_once('.')?;
-    Some((TableName::new(database, name), err.code == NO_FUNCTION))
+    Some((TableName::new(database, name), kind))
 }

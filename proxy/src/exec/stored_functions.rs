@@ -51,38 +51,40 @@ pub(super) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
     Ok((calls != StoredCalls::Unknown).then(again))
 }
 
-/// What these functions allow, with those that they call.
+/// What these functions allow, with the routines that they call.
 async fn allowed_by(
     s: &Session,
     catalog: &Catalog,
-    mut left: Vec<TableName>,
+    functions: Vec<TableName>,
 ) -> Result<StoredCalls, Stop> {
+    let mut left = Vec::from_iter(functions.into_iter().map(|f| ("FUNCTION", f)));
     let (mut allowed, mut seen) = (StoredCalls::ByRow, BTreeSet::new());
-    while let Some(name) = left.pop() {
-        if !seen.insert(name.clone()) {
+    while let Some((kind, name)) = left.pop() {
+        if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let function = of_every_shard(s, catalog, &name).await?;
+        let function = of_every_shard(s, catalog, (kind, &name)).await?;
         let Some(function) = function.filter(|_| seen.len() <= CALLED_MAX) else {
             return Ok(StoredCalls::Unknown);
         };
         allowed = allowed.min(function.allows);
-        left.extend(function.calls);
+        left.extend(function.calls.into_iter().map(|f| ("FUNCTION", f)));
+        left.extend(function.procedures.into_iter().map(|p| ("PROCEDURE", p)));
     }
     Ok(allowed)
 }
 
-/// A function that all shards define alike, and that uses its arguments alone.
+/// A routine that all shards define alike, and that uses its arguments alone.
 async fn of_every_shard(
     s: &Session,
     catalog: &Catalog,
-    name: &TableName,
+    (kind, name): (&str, &TableName),
 ) -> Result<Option<StoredFunction>, Stop> {
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
     for shard in catalog.shard_ids() {
         let mut lease = own_lease(s, shard).await?;
-        let Some(definition) = lease.conn()?.function_definition(&quoted).await? else {
+        let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);
         };
         if *first.get_or_insert_with(|| definition.clone()) != definition {

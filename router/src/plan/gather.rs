@@ -440,7 +440,7 @@ impl Read<'_> {
             let called = stored_call(self.text, self.tokens, self.ctx.flavor)?;
             return Some(format!(
                 "it calls {called}, and functions that are not built in must be stored on every shard and \
-                 use no table, sequence, procedure or value of the session"
+                 use no table, sequence or value of the session"
             ));
         } else {
             return None;

@@ -17,13 +17,14 @@ impl ServerConn {
             .await
     }
 
-    /// The CREATE statement of a function, which is empty for an account that may not see it, and its
-    /// sql_mode; `None` if there is no such function.
-    pub async fn function_definition(
+    /// The CREATE statement of a FUNCTION or PROCEDURE, which is empty for an account that may not see it, and its
+    /// sql_mode; `None` if there is no such routine.
+    pub async fn routine_definition(
         &mut self,
+        kind: &str,
         name: &str,
     ) -> Result<Option<(String, String)>, ShardError> {
-        let rows = match self.rows_of(&format!("SHOW CREATE FUNCTION {name}")).await {
+        let rows = match self.rows_of(&format!("SHOW CREATE {kind} {name}")).await {
             Err(ShardError::Server { .. }) => return Ok(None),
             rows => rows?,
         };
