@@ -33,6 +33,8 @@ SELECT id FROM single WHERE v < (SELECT MAX(v) FROM t) ORDER BY id
 SELECT name FROM ref WHERE id < (SELECT AVG(g) FROM t) ORDER BY id
 SELECT 1 FROM DUAL WHERE 5 < (SELECT COUNT(*) FROM t)
 SELECT t.id, o.a FROM t JOIN o ON o.w = t.g WHERE t.id = (SELECT MAX(id) FROM t) AND o.a < 50 ORDER BY 2, o.b /* any join order */
+SELECT v / 0 FROM t WHERE id = (SELECT MAX(id) FROM t)
+SHOW WARNINGS
 -- The average of 0, 0 and 1 has more digits than it shows.
 SELECT COUNT(*) FROM t WHERE p = (SELECT AVG(g DIV 3) * 3 FROM t WHERE id <= 3)
 SELECT COUNT(*) FROM t WHERE p = 3 * (SELECT AVG(g DIV 3) FROM t WHERE id <= 3)
@@ -61,6 +63,7 @@ SELECT x.n, y.n FROM (SELECT COUNT(*) AS n FROM t) x, (SELECT COUNT(*) AS n FROM
 SELECT x.g, x.a * 3, y.n FROM (SELECT g, AVG(p) AS a FROM t GROUP BY g) x LEFT JOIN (SELECT g, COUNT(*) AS n FROM o GROUP BY g) y USING (g) ORDER BY 1
 SELECT name, n FROM (SELECT g, COUNT(*) AS n FROM t GROUP BY g HAVING SUM(v) > 0 ORDER BY n DESC, g LIMIT 3) x JOIN ref ON ref.id = x.g ORDER BY name
 SELECT g, RANK() OVER (ORDER BY total) FROM (SELECT g, SUM(v) AS total FROM t GROUP BY g) x ORDER BY g
+SELECT * FROM (SELECT MONTH(d) AS m, g, SUM(v) FROM t GROUP BY 1, 2) x ORDER BY m, g
 SELECT * FROM (SELECT g, COUNT(*)FROM e GROUP BY g) x
 WITH c AS (SELECT g, SUM(v) AS total FROM t WHERE id > 10 GROUP BY g) SELECT g, total FROM c WHERE total = (SELECT MAX(total) FROM c)
 WITH c (month, n) AS (SELECT MONTH(d), COUNT(*) FROM t WHERE id < 300 AND g = 1 GROUP BY MONTH(d)) SELECT * FROM c ORDER BY month

@@ -148,7 +148,9 @@ async fn mysql_shards_answer_together() {
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = Configured::start("mysql-together-proxy", &shards, &users());
+    let partial_results = crate::reduction::partial_results::corpus();
     for (name, corpus, at_least) in [
+        ("partial", &*partial_results, 700),
         ("merged", compare::MERGE, 1_000),
         ("by_key", compare::BY_KEY, 500),
         ("several", compare::SEVERAL, 700),

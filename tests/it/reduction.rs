@@ -1,6 +1,6 @@
 //! Statements on copies move and lock the rows that they need, not their tables.
 
-mod partial_results;
+pub mod partial_results;
 pub mod random;
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};

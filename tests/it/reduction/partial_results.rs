@@ -3,10 +3,16 @@
 use crate::cluster::{Cluster, connect, connect_as, error_of, plain, shared};
 use crate::compare::{Pair, see};
 use crate::configured::{Configured, servers_of, verifiers};
+use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
 const CORPUS: &str = include_str!("../../compare/partial_results.sql");
+
+/// The statements with their rows.
+pub fn corpus() -> String {
+    CORPUS.replace("-- rows of t and o", &rows())
+}
 
 /// 1,000 rows for each of the large tables; INSERT ... SELECT would copy too many.
 fn rows() -> String {
@@ -54,7 +60,7 @@ async fn parameters_agree(ours: &mut Conn) {
     let mut theirs = connect(plain().shard_port).await;
     theirs.query_drop("USE partial_results").await.unwrap();
     for sql in [
-        "SELECT id FROM t WHERE g <> ? AND v > (SELECT AVG(v) + ? FROM t WHERE g = ?) ORDER BY id LIMIT ?",
+        "SELECT id FROM t WHERE g <> ? AND v > (SELECT MAX(v) - 50 * ? FROM t WHERE g = ?) ORDER BY id LIMIT ?",
         "SELECT g, n + ? FROM (SELECT g, COUNT(*) * ? AS n FROM t WHERE v > ? GROUP BY g) x ORDER BY g LIMIT ?",
         "SELECT g FROM t WHERE v > ? UNION SELECT g FROM o WHERE w IN (?, ?) ORDER BY g LIMIT ?",
         "SELECT s, id FROM t WHERE v > ? UNION ALL SELECT s, -a FROM o WHERE w > ? ORDER BY s, id LIMIT ?, ?",
@@ -81,12 +87,27 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
     let mut pair = Pair::between(ours.await, theirs.await, "partial_results")
         .await
         .without_errors();
-    pair.corpus(&CORPUS.replace("-- rows of t and o", &rows()))
-        .await;
+    pair.corpus(&corpus()).await;
     pair.check(700);
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE partial_results").await.unwrap();
     parameters_agree(&mut c).await;
+    for setting in [
+        "shardwright_transaction_mode = 'single'",
+        "shardwright_consistent_read = ON",
+    ] {
+        c.query_drop(format!("SET {setting}")).await.unwrap();
+        for last in [
+            "SELECT id FROM t WHERE id =",
+            "SELECT MIN(id) FROM t WHERE id >=",
+        ] {
+            let sql = format!("{last} (SELECT MAX(id) FROM t)");
+            assert_eq!(c.query(sql).await.ok(), Some(vec![1000]), "{setting}");
+            // The transaction around both reads is not the client's.
+            let status = c.last_ok_packet().unwrap().status_flags();
+            assert!(!status.contains(StatusFlags::SERVER_STATUS_IN_TRANS));
+        }
+    }
     // What depends on the order of all rows needs them all.
     for sql in ["SELECT STD(v) FROM t", "SELECT GROUP_CONCAT(v) FROM t"] {
         assert_eq!(error_of(&mut c, sql).await.0, 3170);

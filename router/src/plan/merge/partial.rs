@@ -133,6 +133,10 @@ impl Partial {
             return None;
         }
         let args = &cx.args;
+        let mut positions = self.parts.iter().flat_map(|(part, _)| &part.positions);
+        if positions.any(|(at, n)| args.count(*at) != Some(*n)) {
+            return None;
+        }
         let (mut splices, mut parts) = (Splices::default(), Vec::new());
         for (n, (part, keyed)) in self.parts.iter().enumerate() {
             let own = keyed

@@ -4,9 +4,12 @@ use super::part::{Aggregate, GroupColumn, Part};
 use crate::analyze::block::{Body, FromItem, Meaning, NamedColumn, Piece, Place};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
+use crate::analyze::condition::source;
+use crate::args::Source;
 use crate::plan::merge::find::Finder;
 use catalog::definition::TableDefinition;
 use sql::{TokenKind, TokenRange};
+use sqlparser::ast::{Expr, Value};
 
 impl<'s, 'a> Finder<'s, 'a> {
     /// The statement itself, whose subqueries are in its conditions and answered by each shard.
@@ -81,6 +84,11 @@ impl<'s, 'a> Finder<'s, 'a> {
             columns: Vec::new(),
             calls: Vec::new(),
             counted: Vec::new(),
+            positions: block
+                .group_by
+                .iter()
+                .filter_map(|g| self.position(g))
+                .collect(),
             source: TokenRange::new(from.start, end),
         };
         for piece in self.computed_pieces()? {
@@ -205,11 +213,30 @@ impl<'s, 'a> Finder<'s, 'a> {
         others.all(is_decimal) && !tokens.any(may_be_double) && !is_cast && piece.queries.is_empty()
     }
 
+    /// The number in `GROUP BY 2`: where it stands, and its value in this text.
+    fn position(&self, group: &Piece<'_>) -> Option<(Source, u64)> {
+        let Expr::Value(value) = group.expr else {
+            return None;
+        };
+        let Value::Number(digits, _) = &value.value else {
+            return None;
+        };
+        source(self.a.tokens, group.expr).zip(digits.parse().ok())
+    }
+
+    /// What an item of GROUP BY stands for.
+    fn grouped_by(&self, group: &'s Piece<'a>) -> Option<&'s Piece<'a>> {
+        match self.position(group) {
+            Some((_, n)) => self.item(usize::try_from(n).ok()?.checked_sub(1)?),
+            None => self.meant(group),
+        }
+    }
+
     /// True if it is an expression of GROUP BY, or written like one.
     fn is_group(&self, piece: &Piece<'_>) -> bool {
         let mut groups = self.block.group_by.iter();
         groups.any(|g| {
-            let meant = self.meant(g);
+            let meant = self.grouped_by(g);
             std::ptr::eq(g, piece) || meant.is_some_and(|m| m.expr == piece.expr)
         })
     }
@@ -217,7 +244,11 @@ impl<'s, 'a> Finder<'s, 'a> {
     /// True if GROUP BY names the column itself.
     fn is_grouped_by(&self, column: &NamedColumn<'_>) -> bool {
         let last = |c: &NamedColumn<'_>| c.name.last().map(|n| n.value.to_lowercase());
-        let mut groups = self.block.group_by.iter().filter_map(|g| self.meant(g));
+        let mut groups = self
+            .block
+            .group_by
+            .iter()
+            .filter_map(|g| self.grouped_by(g));
         groups.any(|g| g.plain_column().is_some_and(|c| last(c) == last(column)))
     }
 

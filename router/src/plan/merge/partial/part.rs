@@ -1,7 +1,7 @@
 //! One SELECT whose aggregates shards compute: what they are asked, and what adds their answers up.
 
 use crate::analyze::instance::TableInstanceId;
-use crate::args::Args;
+use crate::args::{Args, Source};
 use crate::plan::forward::Shards;
 use crate::plan::gather::NO_LIMIT;
 use catalog::TableName;
@@ -22,6 +22,8 @@ pub(in crate::plan::merge) struct Part {
     pub columns: Vec<GroupColumn>,
     /// Further ones, whose different values it counts.
     pub counted: Vec<GroupColumn>,
+    /// The numbers in its GROUP BY: a plan serves texts with other values too.
+    pub positions: Vec<(Source, u64)>,
     /// Its other aggregates.
     pub calls: Vec<Aggregate>,
     /// FROM with WHERE.
