@@ -147,7 +147,8 @@ impl Target<'_> {
         }
     }
 
-    /// Functions of a database, which a statement may call on any shard, and the procedures that they may call.
+    /// Functions of a database, which a statement may call on any shard, and the procedures that they may
+    /// call.
     async fn routines(&mut self, home: &str, database: &str) -> Result<(), String> {
         let list = format!(
             "SELECT ROUTINE_TYPE, ROUTINE_NAME, SQL_MODE FROM information_schema.ROUTINES \

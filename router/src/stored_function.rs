@@ -78,8 +78,8 @@ pub fn called(
 }
 
 impl StoredFunction {
-    /// Reads what SHOW CREATE FUNCTION says of a function of this database, or the same of a procedure; `None` if it may use more than
-    /// its arguments.
+    /// Reads what SHOW CREATE FUNCTION says of a function of this database, or the same of a procedure;
+    /// `None` if it may use more than its arguments.
     pub fn read((create, sql_mode): (&str, &str), database: &str, flavor: Flavor) -> Option<Self> {
         let (text, mode) = (create.as_bytes(), LexMode::from_sql_mode(sql_mode));
         // There a function can be called without parentheses.

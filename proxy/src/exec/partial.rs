@@ -35,7 +35,8 @@ pub(super) async fn run(
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Result<Merged, Stop> {
-    if !sends_utf8(s) {
+    // Shards would group by a part of what one server counts whole.
+    if !sends_utf8(s) || s.client.settings.all.get("max_sort_length").is_some() {
         return Ok(Merged::NotThisTime);
     }
     let time = write::common_time(s).filter(|_| run.plan.traits.clock);

@@ -163,8 +163,8 @@ async fn ask(
     failed.map_or(Ok(found), Err)
 }
 
-/// Runs a text that has some of the client's parameters. It reads no more than the client's, which was admitted,
-/// and is planned by the same catalog.
+/// Runs a text that has some of the client's parameters. It reads no more than the client's, which was
+/// admitted, and is planned by the same catalog.
 async fn instead(
     s: &mut Session,
     (text, params): (&[u8], &[u16]),

@@ -1,5 +1,6 @@
-//! Tables of which only the different rows matter: under DISTINCT, in parts of UNION, INTERSECT and EXCEPT, behind
-//! IN, and for aggregates that a repeated row does not change. The first row with each value stands for all.
+//! Tables of which only the different rows matter: under DISTINCT, in parts of UNION, INTERSECT and EXCEPT,
+//! behind IN, and for aggregates that a repeated row does not change. The first row with each value stands
+//! for all.
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{
@@ -214,7 +215,7 @@ fn is_silent(piece: &Piece<'_>, definition: &TableDefinition) -> bool {
 }
 
 /// `None` if values that a server puts into one group may look different even as bytes.
-fn is_grouped_as_text(column: &Column) -> Option<bool> {
+pub(crate) fn is_grouped_as_text(column: &Column) -> Option<bool> {
     let length = column.data_type.split(['(', ')']).nth(1);
     let is_short = length
         .and_then(|n| n.parse::<u32>().ok())

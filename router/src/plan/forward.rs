@@ -6,7 +6,7 @@ use crate::analyze::information_schema::SchemaNeed;
 use crate::analyze::instance::TableInstanceId;
 use crate::args::{Args, Source};
 use crate::plan::gather::{Gather, GatherRoute};
-use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, Resolve, ResolveRoute};
+use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, Subqueries};
 use crate::plan::never::Never;
 use crate::plan::staged::{StageRoute, Staged};
 use crate::traits::Traits;
@@ -105,7 +105,7 @@ pub struct Together {
     /// How aggregates of their rows are finished by one server, if they can be.
     pub partial: Option<Partial>,
     /// Subqueries that are asked first, so that the statement may need none of this.
-    pub resolve: Option<Resolve>,
+    pub resolve: Option<Subqueries>,
     /// What becomes of changes on the copies; `None` for a read.
     pub staged: Option<Staged>,
 }
@@ -146,8 +146,8 @@ pub enum Operator {
     Merge(Box<MergeRoute>),
     /// Several shards send aggregates of their rows to one, where the statement is finished.
     Partial(Box<PartialRoute>),
-    /// Shards send the aggregates of subqueries, and the statement is planned anew with their values. If these
-    /// cannot be written as constants, the other operator runs.
+    /// Shards send the aggregates of subqueries, and the statement is planned anew with their values. If
+    /// these cannot be written as constants, the other operator runs.
     Resolve(Box<(ResolveRoute, Operator)>),
     /// Rows are copied to one shard, where the statement runs.
     Gather(Box<GatherRoute>),

@@ -23,7 +23,7 @@ use sql::TokenRange;
 pub use first_locked::FirstLocked;
 pub use partial::part::PartRoute;
 pub use partial::{Partial, PartialRoute};
-pub use resolved::{Resolve, ResolveRoute, SubqueryRoute};
+pub use resolved::{ResolveRoute, Subqueries, SubqueryRoute};
 pub use route::{ColumnAt, HavingValue, MergeRoute, SortKey};
 
 /// How to merge the answers of shards.

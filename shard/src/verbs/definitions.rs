@@ -17,8 +17,8 @@ impl ServerConn {
             .await
     }
 
-    /// The CREATE statement of a FUNCTION or PROCEDURE, which is empty for an account that may not see it, and its
-    /// sql_mode; `None` if there is no such routine.
+    /// The CREATE statement of a FUNCTION or PROCEDURE, which is empty for an account that may not see it,
+    /// and its sql_mode; `None` if there is no such routine.
     pub async fn routine_definition(
         &mut self,
         kind: &str,

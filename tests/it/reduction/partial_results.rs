@@ -60,8 +60,10 @@ async fn parameters_agree(ours: &mut Conn) {
     let mut theirs = connect(plain().shard_port).await;
     theirs.query_drop("USE partial_results").await.unwrap();
     for sql in [
-        "SELECT id FROM t WHERE g <> ? AND v > (SELECT MAX(v) - 50 * ? FROM t WHERE g = ?) ORDER BY id LIMIT ?",
-        "SELECT g, n + ? FROM (SELECT g, COUNT(*) * ? AS n FROM t WHERE v > ? GROUP BY g) x ORDER BY g LIMIT ?",
+        "SELECT id FROM t WHERE g <> ? AND v > (SELECT MAX(v) - 50 * ? FROM t WHERE g = ?) \
+         ORDER BY id LIMIT ?",
+        "SELECT g, n + ? FROM (SELECT g, COUNT(*) * ? AS n FROM t WHERE v > ? GROUP BY g) x \
+         ORDER BY g LIMIT ?",
         "SELECT g FROM t WHERE v > ? UNION SELECT g FROM o WHERE w IN (?, ?) ORDER BY g LIMIT ?",
         "SELECT s, id FROM t WHERE v > ? UNION ALL SELECT s, -a FROM o WHERE w > ? ORDER BY s, id LIMIT ?, ?",
     ] {

@@ -47,7 +47,8 @@ impl<'s, 'a> Finder<'s, 'a> {
         Self::of_block(a, id).filter(|_| is_of_shards && Self::knows_all(a))
     }
 
-    /// True if all of a statement has a meaning here, and each of its functions gives the same wherever it runs.
+    /// True if all of a statement has a meaning here, and each of its functions gives the same wherever it
+    /// runs.
     fn knows_all(a: &Analysis<'_>) -> bool {
         let is_steady = |f: BuiltIn| !f.effects.counter && !f.effects.random;
         a.doubt.is_none()

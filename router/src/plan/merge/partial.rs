@@ -1,6 +1,6 @@
 //! Aggregates that no merge can finish: those in expressions such as COALESCE(SUM(x), 0), and those of
-//! subqueries, derived tables and parts of a UNION. Each shard sends the aggregates of its rows, and the client's
-//! statement adds them up on one server, beside copies of whatever else it reads.
+//! subqueries, derived tables and parts of a UNION. Each shard sends the aggregates of its rows, and the
+//! client's statement adds them up on one server, beside copies of whatever else it reads.
 
 mod find;
 pub(super) mod part;

@@ -1,5 +1,5 @@
-//! Subqueries that are resolved first: `v > (SELECT AVG(v) FROM t)`. Shards send their aggregates, constants of
-//! the same types take the place of the subquery, and what is left is planned like any statement.
+//! Subqueries that are resolved first: `v > (SELECT AVG(v) FROM t)`. Shards send their aggregates, constants
+//! of the same types take the place of the subquery, and what is left is planned like any statement.
 
 use super::find::Finder;
 use super::partial::part::{Aggregate, Part, params_where};
@@ -16,7 +16,7 @@ use sqlparser::ast::{BinaryOperator, Expr};
 
 /// The subqueries of a statement that are resolved first.
 #[derive(Debug, Clone)]
-pub struct Resolve(Vec<Subquery>);
+pub struct Subqueries(Vec<Subquery>);
 
 #[derive(Debug, Clone)]
 struct Subquery {
@@ -46,7 +46,8 @@ pub struct ResolveRoute {
 pub struct SubqueryRoute {
     /// Where its rows are.
     pub shards: Shards,
-    /// Gives one row, with two columns for each function: its value, which tells the type, and that as a text.
+    /// Gives one row, with two columns for each function: its value, which tells the type, and that as a
+    /// text.
     pub select: Vec<u8>,
     /// Numbers of the client's parameters in it.
     pub params: Vec<u16>,
@@ -63,7 +64,7 @@ pub struct SubqueryRoute {
 
 impl Read<'_> {
     /// The subqueries in conditions whose values can be written as constants that mean the same.
-    pub(in crate::plan) fn resolve(self, a: &Analysis<'_>) -> Option<Resolve> {
+    pub(in crate::plan) fn resolve(self, a: &Analysis<'_>) -> Option<Subqueries> {
         let traits = self.traits;
         let has_effects = traits.stored_code || traits.named_locks || traits.of_server;
         if self.needs_session() || has_effects || !Finder::knows_all_blocks(a) {
@@ -78,7 +79,7 @@ impl Read<'_> {
         }
         all.retain(|s| self.adds_up(&s.part));
         all.sort_by_key(|s| s.whole.start);
-        (!all.is_empty() && self.has_one_time(&all)).then_some(Resolve(all))
+        (!all.is_empty() && self.has_one_time(&all)).then_some(Subqueries(all))
     }
 
     /// False if both the subqueries and what is left ask for the time: they would get two.
@@ -194,7 +195,7 @@ fn compares_moments(a: &Analysis<'_>, block: &Block<'_>, condition: &Piece<'_>) 
     Some(found.unwrap_or(false))
 }
 
-impl Resolve {
+impl Subqueries {
     /// For an execution.
     pub(in crate::plan) fn route(&self, cx: &RouteContext<'_>) -> Option<ResolveRoute> {
         if cx.session.cursor || cx.session.locked_tables {

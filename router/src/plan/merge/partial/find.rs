@@ -5,6 +5,7 @@ use crate::analyze::block::{Body, FromItem, Meaning, NamedColumn, Piece, Place};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
+use crate::analyze::different_rows::is_grouped_as_text;
 use crate::args::Source;
 use crate::plan::merge::find::Finder;
 use catalog::definition::TableDefinition;
@@ -174,6 +175,8 @@ impl<'s, 'a> Finder<'s, 'a> {
         for column in self.a.plain_arguments(call, piece)? {
             let name = &column.name.last()?.value;
             let own = column.meaning == Meaning::Instance(out.instance);
+            // Servers count long texts by all their bytes, and may group by the first ones.
+            is_grouped_as_text(definition.column(name)?)?;
             let column = group_column(definition, name, true).filter(|_| own)?;
             if !out.counted.contains(&column) {
                 out.counted.push(column);

@@ -114,7 +114,8 @@ impl Part {
         self.calls.iter().any(|c| c.function == "AVG")
     }
 
-    /// For an execution, as the part with this number; `splices` make the client's text read what shards send.
+    /// For an execution, as the part with this number; `splices` make the client's text read what shards
+    /// send.
     pub(super) fn route(
         &self,
         args: &Args<'_>,
