@@ -193,6 +193,7 @@ impl Read<'_> {
                     gather: Err(why),
                     merge: None,
                     partial: None,
+                    resolve: None,
                     staged: None,
                 })),
                 ..f
@@ -432,6 +433,7 @@ impl Read<'_> {
             gather: Ok(gather),
             merge: None,
             partial: None,
+            resolve: None,
             staged: Some(staged),
         })
     }
