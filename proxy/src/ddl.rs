@@ -5,6 +5,7 @@ mod alter;
 mod counter;
 mod create;
 mod define;
+mod forced;
 mod from_query;
 mod from_session;
 mod functions;

@@ -71,10 +71,13 @@ impl Reporter {
         self.note().await;
     }
 
-    /// The work begins, or goes on after trouble.
-    pub(crate) async fn begin(&self) {
+    /// The work begins, or goes on after trouble or a switch.
+    pub(crate) async fn begin(&self, has_switched: bool) {
         self.now.borrow_mut().trouble.clear();
-        self.say("preparing").await;
+        match has_switched {
+            true => self.say("done; opening the way back").await,
+            false => self.say("preparing").await,
+        }
     }
 
     pub(crate) fn compared(&self, table: usize, stretches: u64) {

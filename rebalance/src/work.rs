@@ -81,7 +81,7 @@ impl<'c> Work<'c> {
         route: Route,
         turn: Option<OwnedSemaphorePermit>,
     ) -> Result<Option<Self>, Trouble> {
-        cx.report.begin().await;
+        cx.report.begin(route.serving == Copy::New).await;
         let Some((_, began)) = cx.now() else {
             return Err(Trouble::new("another proxy has taken the job over"));
         };

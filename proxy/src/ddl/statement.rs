@@ -1,7 +1,8 @@
 //! The way of a statement that changes structure: to one connection, or to a job.
 
 use super::{
-    Change, answer, from_query, from_session, maintain, routine, temporary, turn, under_locks,
+    Change, answer, forced, from_query, from_session, maintain, routine, temporary, turn,
+    under_locks,
 };
 use crate::exec::{self, Run, default_shard, leased, transaction};
 use crate::session::turns::Turns;
@@ -21,6 +22,7 @@ pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
     let until = Instant::now() + turn::patience(s);
     s.client.turns = Turns::default();
     let mut done = in_turn(s, ddl, run).await;
+    Box::pin(forced::end_way_back(s, (ddl, run), &done, until)).await?;
     while done.is_err()
         && let Some(met) = s.client.turns.met.take()
     {

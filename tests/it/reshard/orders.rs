@@ -2,9 +2,10 @@
 
 use super::hours::hours_in;
 use super::{counts, finish, jobs, run, start, wait};
-use crate::cluster::{Cluster, connect};
+use crate::cluster::{Cluster, connect, error_of};
 use crate::shardctl::{at, fine, json, refused};
 use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -165,5 +166,24 @@ async fn slots_move_as_they_are_named_and_not_by_an_old_plan() {
         "--expected-epoch",
     ];
     fine(&cluster, &[&remove[..], &[&epoch()]].concat());
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn force_ends_the_way_back_and_no_redistribution_that_has_not_switched() {
+    let (cluster, mut c) = with_table("reshard-force").await;
+    let alter = "ALTER TABLE t ADD w INT, FORCE";
+    fine(&cluster, &[&["reshard", "start"], &TO_S2[..]].concat());
+    assert_eq!(error_of(&mut c, alter).await.0, 1205);
+    let job = jobs(&cluster)[0]["job"].to_string();
+    fine(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    let plain = error_of(&mut c, "ALTER TABLE t ADD w INT").await;
+    assert_eq!(plain.0, 1205);
+    run(&mut c, &[alter]).await;
+    assert!(jobs(&cluster).is_empty());
+    let rows = c
+        .query_first("SELECT COUNT(*) FROM t WHERE w IS NULL")
+        .await;
+    assert_eq!(rows.unwrap(), Some(400));
     cluster.stop();
 }
