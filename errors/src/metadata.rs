@@ -18,8 +18,8 @@ area! {
     StructureLocked { object: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
         "Lock wait timeout exceeded: another session changes the structure of {object}; try again";
 
-    /// The table is on its way to other shards; its structure stays as it is until that is over. Once the rows
-    /// have switched, an administrator's `ALTER TABLE ..., FORCE` ends the way back and goes on.
+    /// The table is on its way to other shards; its structure stays as it is until that is over. Once the
+    /// rows have switched, an administrator's `ALTER TABLE ..., FORCE` ends the way back and goes on.
     TableMoving { job: u64, table: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
         "redistribution {job} moves the rows of {table}; repeat the statement when it has ended, or end it \
          with shardctl reshard finish {job} (or cancel)";

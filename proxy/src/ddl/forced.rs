@@ -1,5 +1,5 @@
-//! `ALTER TABLE ..., FORCE` by an administrator ends the way back of a redistribution, which keeps the table's
-//! structure as it is for a day. One that has not switched is never given up by that.
+//! `ALTER TABLE ..., FORCE` by an administrator ends the way back of a redistribution, which keeps the
+//! table's structure as it is for a day. One that has not switched is never given up by that.
 
 use crate::exec::Run;
 use crate::session::turns::Met;

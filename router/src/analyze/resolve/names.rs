@@ -36,14 +36,16 @@ struct Named {
     columns: Option<Columns>,
 }
 
-/// True for an item whose name is what a text in it says, however that is written: 'a', ('a'), _latin1'a'.
+/// True for an item whose name is what a text in it says, however that is written: 'a', ('a'), _latin1'a',
+/// NAME_CONST('a', 1).
 fn is_called_by_text(item: &SelectedItem<'_>) -> bool {
     let ItemKind::Value(piece) = &item.kind else {
         return false;
     };
     let number =
         matches!(piece.expr, Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Null));
-    let names_itself = matches!(piece.expr, Expr::Function(f) if f.name.to_string().trim_matches('`').eq_ignore_ascii_case("NAME_CONST"));
+    let is_it = |name: String| name.trim_matches('`').eq_ignore_ascii_case("NAME_CONST");
+    let names_itself = matches!(piece.expr, Expr::Function(f) if is_it(f.name.to_string()));
     let is_text = piece.columns.is_empty() && piece.calls.is_empty() && !number;
     item.alias.is_none() && (is_text || names_itself)
 }

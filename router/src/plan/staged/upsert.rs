@@ -28,8 +28,9 @@ impl Read<'_> {
     /// True if rows may have to move, and can. Copies give no ids, and have no triggers or foreign keys.
     pub(in crate::plan) fn moves_duplicates(self, insert: &Insert, table: &Table) -> bool {
         let definition = &table.definition;
+        let says_more = insert.ignore || insert.returning || self.traits.sets_last_insert_id;
         insert.on_duplicate.is_some()
-            && !(insert.ignore || insert.returning || self.traits.sets_last_insert_id)
+            && !says_more
             && !definition.columns.iter().any(|c| c.auto_increment)
             && !definition.lacks_primary_key()
             && definition.triggers.is_empty()
