@@ -41,8 +41,8 @@ for _ in $(seq "$rounds"); do
   transfer xa xa on
   transfer compensating compensating on
   transfer by_hand by_hand on
-  # The triggers of the last ones are there still.
-  transfer with_triggers auto off
+  # The second shard has the triggers of mode compensating by now; the first, always home, has none.
+  left=$right transfer with_triggers auto off
 done >"$dir/results"
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 base=$(awk '$1 == "best_effort" { print $2 }' "$dir/results" | median)

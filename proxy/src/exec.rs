@@ -13,6 +13,7 @@ mod default_shard_only;
 mod forward;
 pub(crate) mod gather;
 mod insert;
+mod isolation;
 pub(crate) mod kill;
 pub(crate) mod leased;
 pub(crate) mod lock_tables;

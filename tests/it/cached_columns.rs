@@ -158,3 +158,19 @@ fn definitions_of_columns_are_sent_when_they_change() {
         }
     }
 }
+
+/// A server that is asked for this cursor crashes.
+#[test]
+fn what_a_delete_returns_comes_at_once_for_who_wishes_a_cursor() {
+    let mut client = Client {
+        raw: Raw::log_in_with(shared().port, CAPABILITIES, 45),
+        capabilities: CAPABILITIES,
+        seq: 0,
+        seen: Vec::new(),
+    };
+    client.query("CREATE DATABASE returned; USE returned; CREATE TABLE t SELECT 1 AS id");
+    client.prepare("DELETE FROM t RETURNING id");
+    let with_cursor = [0x17, 0xff, 0xff, 0xff, 0xff, 1, 1, 0, 0, 0];
+    client.ask("a cursor", &with_cursor, false);
+    assert_eq!(client.seen[1].1[0].1, 1);
+}

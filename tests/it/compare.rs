@@ -427,6 +427,7 @@ async fn changes_on_copies_keep_their_order() {
     // The order is not known here, or which rows come back.
     for sql in [
         "DELETE FROM tree ORDER BY -id LIMIT 3",
+        "DELETE FROM falls WHERE ROWNUM() <= 2 ORDER BY k, id",
         "DELETE FROM falls ORDER BY k, id LIMIT 3 RETURNING id",
         "DELETE FROM falls WHERE k IN (SELECT MIN(k) FROM tree) ORDER BY id LIMIT 3",
     ] {
@@ -461,6 +462,13 @@ async fn duplicates_that_get_another_key_move() {
     assert_eq!(ours, see(&mut p.theirs, sql, true, values(), false).await);
     p.read("SELECT * FROM t ORDER BY id").await;
     p.check(50);
+
+    // Copies do not know in which order a foreign key needs the rows.
+    let tree = "CREATE TABLE tree (k INT, n INT, up INT, PRIMARY KEY (k, n), \
+                FOREIGN KEY (k, up) REFERENCES tree (k, n)) SHARD BY HASH (k)";
+    p.ours.query_drop(tree).await.unwrap();
+    let sql = "INSERT INTO tree VALUES (1, 1, NULL) ON DUPLICATE KEY UPDATE k = k + 1";
+    assert_eq!(crate::cluster::error_of(&mut p.ours, sql).await.0, 1235);
 
     // Rows with other keys are neither copied nor locked.
     let mut other = connect(shared().port).await;

@@ -336,6 +336,12 @@ async fn ids_that_are_given_leave_last_insert_id() {
         ("INSERT INTO s VALUES (30, 0), (0, 0)", 31),
         ("INSERT INTO s VALUES (40, LAST_INSERT_ID(7))", 7),
         ("REPLACE INTO s SET id = 50", 7),
+        ("INSERT INTO s () VALUES (51, 0)", 7),
+        (
+            "CREATE TABLE i (id INT AUTO_INCREMENT INVISIBLE KEY, v INT)",
+            7,
+        ),
+        ("INSERT INTO i (id, v) VALUES (50, 0)", 7),
         (hide, 7),
         ("INSERT INTO s VALUES (10, 0)", 77),
         ("DROP TEMPORARY TABLE s", 77),

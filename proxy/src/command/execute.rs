@@ -12,6 +12,7 @@ use crate::session::{Done, Session, Stop};
 use crate::statement;
 use catalog::Catalog;
 use router::args::ParamRef;
+use router::traits::is_word;
 use router::{Local, Plan};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -38,6 +39,9 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
     let params = params.map_err(malformed_execute)?;
     let refs = refs_of(&params, e.values)?;
     let key = statement_key(s, &statement.text, statement.database.on_servers());
+    // A cursor is a wish, and one over DELETE ... RETURNING crashes a MariaDB server.
+    let returns = |t: &sql::Token| is_word(&statement.text, *t, b"RETURNING");
+    let has_cursor = e.flags != 0 && !statement.lexed.tokens.iter().any(returns);
     let bound = Bound {
         statement,
         params,
@@ -46,7 +50,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
         values: e.values,
         types,
         long,
-        flags: e.flags,
+        flags: if has_cursor { e.flags } else { 0 },
         key,
     };
     in_its_database(s, statement, async |s, plan, catalog| {

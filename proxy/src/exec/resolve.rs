@@ -5,6 +5,7 @@ mod constant;
 
 use super::gather::select::start;
 use super::gather::source::Sources;
+use super::isolation::isolation_level;
 use super::streams::ServerConns;
 use super::{Run, plan, snapshot, write};
 use crate::session::statements::ClientStatement;
@@ -29,6 +30,8 @@ pub(super) async fn run(
     forward: impl AsyncFnOnce(&mut Session, &Forward, Run<'_>) -> Done,
 ) -> Option<Done> {
     let is_own = match s.client.transactions.consistent_read {
+        // It has asked for what no read view shows.
+        false if reads_uncommitted(s) => Ok(false),
         true => snapshot::open_for_read(s, f, run).await,
         false => Ok(snapshot::open_hidden(s, f, false)),
     };
@@ -55,6 +58,11 @@ pub(super) async fn run(
         outcome.shards.dedup();
         Ok(outcome)
     })
+}
+
+fn reads_uncommitted(s: &Session) -> bool {
+    let level = isolation_level(s);
+    level.is_some_and(|level| level.to_ascii_uppercase().contains("UNCOMMITTED"))
 }
 
 /// The client's text with constants.

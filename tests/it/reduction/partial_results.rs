@@ -153,3 +153,16 @@ async fn a_subquery_and_its_statement_see_the_same_rows() {
     };
     tokio::join!(writing, reading);
 }
+
+#[tokio::test]
+async fn a_subquery_reads_what_is_not_committed_for_who_asks_for_it() {
+    let (mut c, db) = crate::cluster::database().await;
+    let open = "CREATE TABLE k (id INT PRIMARY KEY, n INT) SHARD BY HASH (id); \
+                INSERT INTO k VALUES (1, 1), (2, 2), (3, 3), (4, 4); BEGIN; UPDATE k SET n = 50 WHERE id = 1";
+    c.query_drop(open).await.unwrap();
+    let mut reader = connect(shared().port).await;
+    let dirty = format!("USE {db}; SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
+    reader.query_drop(dirty).await.unwrap();
+    let largest = reader.query("SELECT id FROM k WHERE n = (SELECT MAX(n) FROM k)");
+    assert_eq!(largest.await.ok(), Some(vec![1]));
+}

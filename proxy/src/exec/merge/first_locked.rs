@@ -13,6 +13,7 @@
 use super::request::{ROW_BYTES_MAX, request};
 use super::rows::{End, Merge, Taken};
 use crate::exec::Run;
+use crate::exec::isolation::{isolation_level, isolation_variable};
 use crate::exec::streams::{ServerConns, Streams};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
@@ -89,21 +90,9 @@ pub(super) async fn prove(
     Ok(())
 }
 
-fn isolation_variable(s: &Session) -> &'static str {
-    match s.worker.flavor.get().mariadb {
-        true => "tx_isolation",
-        false => "transaction_isolation",
-    }
-}
-
 /// True unless the session has asked for READ COMMITTED or READ UNCOMMITTED.
 fn locks_gaps(s: &Session) -> bool {
-    let next = s
-        .branches
-        .next
-        .as_ref()
-        .and_then(|n| n.isolation.as_deref());
-    let level = next.or_else(|| s.client.settings.all.get(isolation_variable(s)));
+    let level = isolation_level(s);
     !level.is_some_and(|level| level.to_ascii_uppercase().contains("COMMITTED"))
 }
 

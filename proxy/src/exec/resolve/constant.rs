@@ -16,7 +16,7 @@ pub(super) fn constant(
 ) -> Option<String> {
     match subquery.of_moments {
         true => moment(function, column, values),
-        false => number((function, subquery.is_bare), column, values),
+        false => number((subquery, function), column, values),
     }
 }
 
@@ -39,7 +39,7 @@ fn moment(function: &str, column: &ResultColumn, values: &[String]) -> Option<St
 }
 
 fn number(
-    (function, is_bare): (&str, bool),
+    (subquery, function): (&SubqueryRoute, &str),
     column: &ResultColumn,
     values: &[String],
 ) -> Option<String> {
@@ -71,11 +71,15 @@ fn number(
         "MAX" => numbers.max_by(Decimal::compare),
         _ => numbers.reduce(|sum, n| sum.plus(&n)),
     };
-    Some(
-        match value.map(|v| String::from_utf8_lossy(&v.text()).into_owned()) {
-            // Plain numbers can choose a shard, and go ahead of copies.
-            Some(value) if is_bare => value,
-            value => format!("CAST({} AS {kind})", value.as_deref().unwrap_or("NULL")),
-        },
-    )
+    let value = value.map(|v| String::from_utf8_lossy(&v.text()).into_owned());
+    // The negative of such a constant is a DECIMAL, that of a subquery an error.
+    let has_negative = |v: &String| v.parse::<i64>().is_ok_and(|n| n != i64::MIN);
+    if subquery.may_be_negated && column.kind != t::NEWDECIMAL && !value.iter().all(has_negative) {
+        return None;
+    }
+    Some(match value {
+        // Plain numbers can choose a shard, and go ahead of copies.
+        Some(value) if subquery.is_bare => value,
+        value => format!("CAST({} AS {kind})", value.as_deref().unwrap_or("NULL")),
+    })
 }

@@ -62,21 +62,24 @@ impl GivenIds {
     }
 }
 
-/// The AUTO_INCREMENT column, and its place among those that an INSERT need not name.
-fn id_column(table: &Table) -> Option<(usize, &Column)> {
-    let columns = table.definition.columns.iter().filter(|c| !c.invisible);
-    columns.enumerate().find(|(_, c)| c.auto_increment)
+/// The AUTO_INCREMENT column, and its place in rows without a list of columns unless it is invisible.
+fn id_column(table: &Table) -> Option<(Option<usize>, &Column)> {
+    let id = table.definition.columns.iter().find(|c| c.auto_increment)?;
+    Some((
+        table.definition.visible().position(|c| c.auto_increment),
+        id,
+    ))
 }
 
 /// What each row has for that column; `None` if ids can come from elsewhere, or the answer does not say which
 /// there are (RETURNING).
-fn values_of(insert: &Insert, (at, id): (usize, &Column)) -> Option<Vec<ValueKind>> {
+fn values_of(insert: &Insert, (at, id): (Option<usize>, &Column)) -> Option<Vec<ValueKind>> {
     if insert.on_duplicate.is_some() || insert.returning {
         return None;
     }
-    let place = match &insert.columns {
+    let place = match insert.columns.as_ref().filter(|named| !named.is_empty()) {
         Some(named) => named.iter().position(|c| c.is_name(&id.name)),
-        None => Some(at),
+        None => at,
     };
     let Some(place) = place else {
         return Some(vec![ValueKind::Default]);

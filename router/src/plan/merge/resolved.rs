@@ -5,13 +5,13 @@ use super::find::Finder;
 use super::partial::part::{Aggregate, Part, params_where};
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, Body, Meaning, Piece, QueryId};
-use crate::args::Args;
+use crate::args::{Args, ParamRef};
 use crate::plan::Read;
 use crate::plan::forward::{Keyed, RouteContext, Shards};
 use crate::plan::gather::NO_LIMIT;
-use crate::traits::Traits;
+use crate::traits::{Traits, is_word};
 use sql::splice::{Splices, excerpt};
-use sql::{Token, TokenRange};
+use sql::{Op, Token, TokenKind, TokenRange};
 use sqlparser::ast::{BinaryOperator, Expr};
 
 /// The subqueries of a statement that are resolved first.
@@ -28,6 +28,8 @@ struct Subquery {
     keyed: Keyed,
     is_bare: bool,
     of_moments: bool,
+    /// Its condition, and the items that this names.
+    around: Vec<TokenRange>,
 }
 
 /// The same for one execution.
@@ -55,6 +57,8 @@ pub struct SubqueryRoute {
     pub functions: Vec<&'static str>,
     /// Its one value is compared as it is: no type has to be said.
     pub is_bare: bool,
+    /// A minus sign stands in front of something in its condition that is no number.
+    pub may_be_negated: bool,
     /// It is compared with dates, not with numbers.
     pub of_moments: bool,
     whole: TokenRange,
@@ -134,7 +138,13 @@ fn subquery<'a>(
         return None;
     }
     let item = item.tokens?;
+    let named = condition.columns.iter().filter_map(|c| match c.meaning {
+        Meaning::Item(n) => around.value(n),
+        _ => None,
+    });
+    let pieces = [condition].into_iter().chain(named);
     Some(Subquery {
+        around: pieces.map(|p| p.tokens).collect::<Option<_>>()?,
         whole,
         item,
         keyed: Keyed::of(a, part.instance)?,
@@ -198,10 +208,11 @@ fn compares_moments(a: &Analysis<'_>, block: &Block<'_>, condition: &Piece<'_>) 
 impl Subqueries {
     /// For an execution.
     pub(in crate::plan) fn route(&self, cx: &RouteContext<'_>) -> Option<ResolveRoute> {
-        if cx.session.cursor || cx.session.locked_tables {
+        let args = &cx.args;
+        let is_inexact = self.0.iter().any(|s| s.may_be_double(args));
+        if cx.session.cursor || cx.session.locked_tables || is_inexact {
             return None;
         }
-        let args = &cx.args;
         let subqueries: Vec<SubqueryRoute> = self.0.iter().map(|s| s.route(args)).collect();
         let mut shards: Shards = subqueries.iter().flat_map(|s| s.shards.clone()).collect();
         shards.sort_unstable();
@@ -215,6 +226,33 @@ impl Subqueries {
 }
 
 impl Subquery {
+    /// True if a floating-point number may come of its condition. A server compares a BIGINT with such a
+    /// constant as whole numbers, and with such a subquery as DOUBLE.
+    fn may_be_double(&self, args: &Args<'_>) -> bool {
+        const TYPES: [&[u8]; 6] = [b"BINARY", b"CHAR", b"DOUBLE", b"FLOAT", b"REAL", b"VARCHAR"];
+        let is_around = |at: TokenRange| {
+            let mut calls = self.part.calls.iter();
+            self.around.iter().any(|piece| piece.holds(at))
+                && !self.part.source.holds(at)
+                && !calls.any(|c| c.whole.holds(at))
+        };
+        let is_odd = |(t, at): (&Token, u32)| {
+            let is_type = || TYPES.iter().any(|w| is_word(args.text, *t, w));
+            let is_literal = matches!(t.kind, TokenKind::Float | TokenKind::Str);
+            is_around(TokenRange::new(at, at + 1)) && (is_literal || is_type())
+        };
+        let is_odd_param = |n: &u16| {
+            let param = args.params.get(usize::from(*n));
+            !matches!(
+                param,
+                Some(ParamRef::Int(_) | ParamRef::Decimal(_) | ParamRef::Null)
+            )
+        };
+        !self.of_moments
+            && (args.tokens.iter().zip(0u32..).any(is_odd)
+                || params_where(args, is_around).iter().any(is_odd_param))
+    }
+
     fn route(&self, args: &Args<'_>) -> SubqueryRoute {
         let calls = self.part.calls.iter().flat_map(|c| c.on_shards(args));
         let twice = |(function, call): (_, Vec<u8>)| {
@@ -239,6 +277,11 @@ impl Subquery {
             params: params_where(args, |at| self.part.source.holds(at)),
             functions,
             is_bare: self.is_bare,
+            may_be_negated: self.around.iter().any(|piece| {
+                let tokens = args.tokens.get(piece.start as usize..piece.end as usize);
+                let mut pairs = tokens.unwrap_or_default().windows(2);
+                pairs.any(|p| p[0].kind == TokenKind::Op(Op::Minus) && !p[1].is_literal())
+            }),
             of_moments: self.of_moments,
             whole: self.whole,
             item: self.item,

@@ -68,6 +68,7 @@ impl<'a> Read<'a> {
                 && !self.has_word(b"SELECT");
             order.cascaded = match self.clause("LIMIT").is_some() {
                 _ if self.has_word(b"RETURNING") || !is_known => Cascaded::Refused,
+                _ if self.has_word(b"ROWNUM") => Cascaded::Refused,
                 false => Cascaded::NotCounted,
                 true if is_repeatable => Cascaded::Replaced,
                 true => Cascaded::Refused,
@@ -109,7 +110,7 @@ fn sorted_by(mut c: Cursor<'_>, table: &Table) -> Option<Vec<(String, bool)>> {
     ends.then_some(columns)
 }
 
-fn refers(from: &Table, to: &Table) -> bool {
+pub(super) fn refers(from: &Table, to: &Table) -> bool {
     let mut keys = from.definition.foreign_keys.iter();
     keys.any(|k| k.table == to.name)
 }

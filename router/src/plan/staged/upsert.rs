@@ -3,6 +3,7 @@
 //!
 //! Every unique key has the sharding key in it, so these are the rows with the sharding keys of the new ones.
 
+use super::order::refers;
 use super::{ChangeOrder, Staged, StagedEffect, check_generated};
 use crate::Refusal;
 use crate::analyze::restriction::ComparedKind;
@@ -35,6 +36,7 @@ impl Read<'_> {
             && !definition.lacks_primary_key()
             && definition.triggers.is_empty()
             && check_on_duplicate(self, table, insert).is_err()
+            && !self.ctx.catalog.tables.values().any(|t| refers(t, table))
     }
 
     pub(in crate::plan) fn staged_upsert(
