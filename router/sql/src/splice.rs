@@ -50,6 +50,17 @@ impl Splices {
         }
     }
 
+    /// The same as [`Self::apply`] where half of a comment for certain versions may be replaced. Only then
+    /// all such marks go: that changes the names of columns that have one in their text.
+    pub fn apply_beside_comments(self, text: &[u8], tokens: &[Token]) -> Vec<u8> {
+        let without = without_version_marks(text, tokens);
+        let has_mark = |(r, _): &(Range<usize>, _)| without.get(r.clone()) != text.get(r.clone());
+        match self.0.iter().any(has_mark) {
+            true => self.apply(&without),
+            false => self.apply(text),
+        }
+    }
+
     /// The changed text. Ranges must not overlap; one that does is left out by debug assertion.
     pub fn apply(mut self, text: &[u8]) -> Vec<u8> {
         self.0.sort_by_key(|(r, _)| (r.start, r.end));
@@ -90,6 +101,20 @@ pub fn excerpt<'t>(text: &'t [u8], tokens: &[Token], range: TokenRange) -> Cow<'
         out.extend_from_slice(text.get(t.range()).unwrap_or_default());
     }
     Cow::Owned(out)
+}
+
+/// The text with spaces where comments for certain versions begin and end, so that it can be cut between any
+/// two tokens. All of these keep their places.
+pub fn without_version_marks<'t>(text: &'t [u8], tokens: &[Token]) -> Cow<'t, [u8]> {
+    let ends = tokens.iter().map(|t| t.end as usize);
+    let starts = tokens.iter().map(|t| t.start as usize);
+    let mut out = Cow::Borrowed(text);
+    for (from, to) in [0].into_iter().chain(ends).zip(starts.chain([text.len()])) {
+        if text.get(from..to).is_some_and(has_version_mark) {
+            out.to_mut()[from..to].fill(b' ');
+        }
+    }
+    out
 }
 
 /// True if `/*!50100` or its end stands between two tokens.

@@ -28,11 +28,12 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> R
     // All are read in a table of their own first: one may be the old value of another.
     let (mut text, mut into) = (b"SELECT * ".to_vec(), Vec::new());
     let mut values = Vec::new();
+    let whole = sql::splice::without_version_marks(run.text, &run.lexed.tokens);
     for a in list {
         let SetTarget::UserVariable(name) = &a.target else {
             continue;
         };
-        let value = run.text.get(a.value.clone()).unwrap_or_default();
+        let value = whole.get(a.value.clone()).unwrap_or_default();
         let named = format!(" AS v{}", into.len());
         values.push([value, named.as_bytes()].concat());
         into.push(format!("@{}", quote_name(name)));

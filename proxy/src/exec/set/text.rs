@@ -6,6 +6,7 @@ use errors::SettingError;
 use router::Refusal;
 use sql::ident::{quote_name, quote_string};
 use sql::set::{Assignment, SetTarget, SetValueKind};
+use sql::splice::without_version_marks;
 use sql::{Lexed, Op, TokenKind};
 
 /// Variables that SET CHARACTER SET and SET NAMES DEFAULT change.
@@ -167,7 +168,11 @@ impl ServerText {
 
 /// The text of a value as a server is to read it.
 pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, Stop> {
-    let value = run.text.get(a.value.clone()).unwrap_or_default();
+    let text = match run.lexed.version_comment && a.kind == SetValueKind::Expression {
+        true => without_version_marks(run.text, &run.lexed.tokens),
+        false => run.text.into(),
+    };
+    let value = text.get(a.value.clone()).unwrap_or_default();
     if a.kind != SetValueKind::Expression || !run.plan.traits.of_session() {
         return Ok(value.to_vec());
     }

@@ -253,7 +253,7 @@ impl Merge {
             let limit = limit.map_or_else(String::new, |l| format!("LIMIT {l}"));
             splices.replace(range.bytes(args.tokens), limit);
         }
-        splices.apply(args.text)
+        splices.apply_beside_comments(args.text, args.tokens)
     }
 
     /// The columns that are added, with a comma in front of each.
