@@ -278,6 +278,7 @@ SELECT LAST_INSERT_ID(), FOUND_ROWS()
 CREATE PROCEDURE only_ins () INSERT INTO t (b) VALUES (7)
 CALL only_ins()
 SELECT LAST_INSERT_ID()
+again
 CREATE DATABASE session_state_gone
 USE session_state_gone
 DROP DATABASE session_state_gone
