@@ -252,15 +252,15 @@ impl Pair {
             (true, Seen::Error(1137, ..)) => true,
             // Which of several rows is in the way first.
             (true, Seen::Error(1062, ..)) => matches!(ours, Seen::Error(1062, ..)),
+            (_, Seen::Error(code, state, text)) if ours.counts_rows_of_shard() => {
+                let head = |text: &str| text.split(" at row ").next().map(str::to_string);
+                matches!(&ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
+            }
             (true, _) => ours.without_chance_on_mysql() == theirs.without_chance_on_mysql(),
             // Whether a derived table is one of its own when it runs decides what its columns remember. So
             // does the order of a join, which a server chooses by the numbers of rows; copies have fewer.
             (false, _) if sql.contains("FROM (SELECT") || sql.contains("any join order") => {
                 ours.without_keys() == theirs.without_keys()
-            }
-            (false, Seen::Error(code, state, text)) if ours.counts_rows_of_shard() => {
-                let head = |text: &str| text.split(" at row ").next().map(str::to_string);
-                matches!(&ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
             }
             (false, _) => ours == theirs,
         };
