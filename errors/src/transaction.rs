@@ -126,8 +126,8 @@ area! {
         "The transaction was rolled back on every shard: shard {shard} could not begin to keep images of \
          table {table} ({why}); repeat it";
 
-    /// In mode `compensating`, a row whose last change may be undone yet is changed by nobody. This is what
-    /// the shard says, which has taken back the statement alone.
+    /// In mode `compensating`, a row whose last change may be undone yet cannot be changed. The shard
+    /// returns this, and has taken back the statement alone.
     RowInDoubt = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
         "The last change of a row belongs to a transaction over several shards that is in doubt; roll back, \
          and repeat";

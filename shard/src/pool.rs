@@ -290,7 +290,7 @@ impl ShardPool {
         });
     }
 
-    /// In a full pool, pipelines that nobody uses make room, but for those that have slots of their own.
+    /// In a full pool, unused pipelines make room, but for those that have slots of their own.
     fn close_unused_pipelines(&self) {
         if !self.slots.borrow().is_full() {
             return;

@@ -81,7 +81,7 @@ async fn resolved_first(
     if let Some(done) = resolve::run(s, (f, &route), run, rest).await {
         return done;
     }
-    // Nobody waits for connections while holding others that nothing keeps.
+    // Idle connections go back before the session waits for others.
     s.branches.release_idle();
     together::run(s, f, otherwise, run).await
 }

@@ -11,7 +11,7 @@ fn is(err: &ErrPacket, error: TransactionError) -> bool {
     err.code == error.code().number && err.message == error.to_string()
 }
 
-/// Turns what the guard says into what the client is told; other errors stay as they are.
+/// Turns the guard's error into the one that the client gets; other errors stay as they are.
 pub(crate) fn reword(err: &mut ErrPacket) {
     if is(err, TransactionError::RowInDoubt) {
         *err = err_packet(&TransactionError::GaveWayToUndo.into());

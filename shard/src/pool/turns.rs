@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// An account is busy if it comes back within this time of giving a connection back.
 const BUSY: Duration = Duration::from_millis(20);
-/// Nobody sits out for longer.
+/// The longest that an account sits out.
 const TURN_MAX: Duration = Duration::from_millis(50);
 /// After so many leases a turn is over for the first who sits out: one login among them is hardly felt.
 const LEASES_PER_TURN: u32 = 64;

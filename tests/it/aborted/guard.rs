@@ -1,4 +1,4 @@
-//! The write guard of mode `compensating`: nobody changes a row whose last change may be undone yet.
+//! The write guard of mode `compensating`: no session changes a row whose last change may be undone yet.
 
 use super::{behind, cluster, refused_commit, two_sessions, veto};
 use crate::atomic::comes_to;
@@ -94,7 +94,7 @@ async fn a_writer_waits_and_goes_on_when_home_commits() {
     comes_to(&mut second, &format!("SELECT COUNT(gid) FROM {guard}"), 0).await;
 }
 
-/// Each has the row for a second if nobody tells it; the undo waits for two.
+/// Each has the row for a second unless it gets word; the undo waits for two.
 #[tokio::test]
 async fn a_queue_of_writers_does_not_keep_the_row_from_the_undo() {
     let [mut a, mut b] = two_sessions("compensating").await;

@@ -52,7 +52,7 @@ async fn a_commit_that_no_replica_has_acknowledged_may_stay() {
         &["CREATE DATABASE facts", "USE facts", table, durable],
     )
     .await;
-    // As a server comes, others see a row before a replica has it, and after ten seconds nobody waits.
+    // By default others see a row before a replica has it, and the wait ends after ten seconds.
     let defaults = "SELECT @@rpl_semi_sync_master_wait_point, @@rpl_semi_sync_master_timeout";
     let defaults: Option<(String, u32)> = c.query_first(defaults).await.unwrap();
     assert_eq!(defaults, Some(("AFTER_COMMIT".into(), 10_000)));

@@ -1,4 +1,4 @@
-//! The write guard: nobody changes a row whose last change may be undone yet (decision 31).
+//! The write guard: no session changes a row whose last change may be undone yet (decision 31).
 //!
 //! A table with images has a *guard table* too. A transaction beside its home leaves a *mark* there for each
 //! row and unique value that it changes. Every other writer meets these in its triggers, with the row's lock

@@ -48,7 +48,7 @@ pub struct ResolveRoute {
 pub struct SubqueryRoute {
     /// Where its rows are.
     pub shards: Shards,
-    /// Gives one row, with two columns for each function: its value, which tells the type, and that as a
+    /// Gives one row, with two columns for each function: its value, which shows the type, and that as a
     /// text.
     pub select: Vec<u8>,
     /// Numbers of the client's parameters in it.
