@@ -35,6 +35,7 @@ pub mod users;
 mod worker;
 
 pub use gauges::ProxyGauges;
+pub use listener::check_free;
 pub use metrics::Metrics;
 pub use process_state::{LogLevels, Shared, StartsReshards};
 pub use server::{Parts, Proxy};

@@ -25,14 +25,28 @@ const BACKLOG: i32 = 4096;
 /// How often a worker looks after its pools.
 const HOUSEKEEPING: Duration = Duration::from_secs(5);
 
-/// A socket of its own for each worker, all on one port.
-pub(crate) fn bind(address: SocketAddr) -> std::io::Result<StdListener> {
+/// Finds out whether an address can be listened on, without listening: a client or a load balancer that got
+/// a connection now would take the proxy for ready, and then be refused.
+///
+/// # Errors
+/// `AddrInUse` if another socket listens there; whatever else keeps the address from being bound.
+pub fn check_free(address: SocketAddr) -> std::io::Result<()> {
+    socket_for(address)?.bind(&address.into())
+}
+
+fn socket_for(address: SocketAddr) -> std::io::Result<Socket> {
     let socket = Socket::new(
         Domain::for_address(address),
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
     socket.set_reuse_address(true)?;
+    Ok(socket)
+}
+
+/// A socket of its own for each worker, all on one port.
+pub(crate) fn bind(address: SocketAddr) -> std::io::Result<StdListener> {
+    let socket = socket_for(address)?;
     socket.set_reuse_port(true)?;
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;

@@ -81,7 +81,7 @@ fn check_exposure(listen: SocketAddr, has_tls: bool, users: &Users) -> Result<()
 fn sockets(listen: SocketAddr, workers: usize) -> std::io::Result<(SocketAddr, Vec<TcpListener>)> {
     // They share the port (SO_REUSEPORT), and would share it with another proxy too: make sure that nobody
     // listens there yet.
-    drop(TcpListener::bind(listen)?);
+    listener::check_free(listen)?;
     let first = listener::bind(listen)?;
     let address = first.local_addr()?;
     let mut sockets = vec![first];

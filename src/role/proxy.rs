@@ -138,8 +138,8 @@ async fn free_address(config: &Config) -> Result<SocketAddr, String> {
     };
     let until = Instant::now() + PREDECESSOR_TIME;
     loop {
-        match std::net::TcpListener::bind(address) {
-            Ok(_) => return Ok(address),
+        match proxy::check_free(address) {
+            Ok(()) => return Ok(address),
             Err(e) if e.kind() == std::io::ErrorKind::AddrInUse && Instant::now() < until => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
