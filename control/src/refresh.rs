@@ -9,18 +9,18 @@ use catalog::{
     Answer, Catalog, Change, Command, Placement, Redefined, Rejected, ShardId, Table,
     TableDefinition, TableName,
 };
-use meta_client::MetaError;
-use schema::{difference, redefined};
+use meta_client::{MetaError, Premise};
+use schema::{difference, is_current, redefined};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Tables of one change: with this many of them it stays well below the longest message.
 const TABLES_PER_CHANGE: usize = 200;
 
-/// How often a table is read while others change the catalog.
+/// How often a table is read while others change it.
 const TRIES_MAX: u32 = 5;
 
-/// How long it waits for what they changed.
+/// How long it waits for changes of the catalog by others.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
 /// A table that is to be read again.
@@ -54,7 +54,7 @@ pub(crate) async fn refresh(
     loop {
         let catalog = cluster.catalog();
         match refresh_at(cluster, &catalog, wanted).await {
-            // Others change other things: it is read again, so that nothing older is taken over.
+            // It is read again, so that nothing older is taken over.
             Err(MetaError::Rejected(Rejected::Epoch { now, .. })) if tries < TRIES_MAX => {
                 tries += 1;
                 let mut news = cluster.meta.watch();
@@ -94,9 +94,16 @@ async fn refresh_at(
     if wanted.dry_run || new.definition == *known {
         return Ok((Answer::Done { epoch }, vec![what]));
     }
-    let change = Change::Catalog(Command::SetDefinitions { tables: vec![new] });
-    let submitted = cluster.meta.submit(&wanted.who, change, Some(epoch));
-    Ok((submitted.await?, vec![what]))
+    let premise = Premise {
+        epoch,
+        holds: |now: &Catalog| is_current(&new, catalog, now),
+        patience: CATCH_UP,
+    };
+    let tables = vec![new.clone()];
+    let command = Command::SetDefinitions { tables };
+    let changed = premise.propose(&*cluster.meta, &wanted.who, command);
+    let epoch = changed.await?.epoch;
+    Ok((Answer::Done { epoch }, vec![what]))
 }
 
 async fn read(

@@ -23,4 +23,4 @@ pub mod written;
 pub use difference::difference;
 pub use quoting::with_backticks;
 pub use read::{TableInfo, TableInfos};
-pub use redefine::redefined;
+pub use redefine::{is_current, redefined};

@@ -49,6 +49,15 @@ pub fn redefined(
     })
 }
 
+/// True if what [`redefined`] said by the catalog `before` is as good `now`: the table has not been touched,
+/// not even changed and changed back, and goes with the other tables as they are.
+pub fn is_current(new: &Redefined, before: &Catalog, now: &Catalog) -> bool {
+    let (Some(was), Some(is)) = (before.tables.get(&new.table), now.tables.get(&new.table)) else {
+        return false;
+    };
+    Arc::ptr_eq(was, is) && redefined(now, is, &[("", &new.definition)]).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

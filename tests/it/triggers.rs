@@ -187,6 +187,43 @@ async fn no_trigger_stays_with_a_name_that_is_free() {
     run(&mut c, &["DROP TABLE f, c, p"]).await;
 }
 
+/// Each change of anything is a new epoch; the catalog follows triggers and foreign keys all the same.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_catalog_follows_while_others_change_other_things() {
+    let cluster = Cluster::start("busy-catalog", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    let made = [
+        "CREATE DATABASE d",
+        "USE d",
+        "CREATE TABLE p (k INT PRIMARY KEY)",
+        "CREATE TABLE t0 (k INT PRIMARY KEY, v INT, FOREIGN KEY (k) REFERENCES p (k))",
+    ];
+    run(&mut c, &made).await;
+    let mut busy = tokio::task::JoinSet::new();
+    for first in [10, 20, 30] {
+        let mut other = connect(cluster.port).await;
+        busy.spawn(async move {
+            for n in 0.. {
+                let change = format!("SET GLOBAL long_query_time = {}", first + n % 2);
+                other.query_drop(change).await.unwrap();
+            }
+        });
+    }
+    for n in 0..5 {
+        for sql in [
+            format!("CREATE TRIGGER g{n} BEFORE INSERT ON t{n} FOR EACH ROW SET NEW.v = {n}"),
+            format!("RENAME TABLE t{n} TO t{}", n + 1),
+        ] {
+            c.query_drop(&sql).await.unwrap();
+            let said: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+            assert_eq!(said, [], "{sql}");
+        }
+    }
+    assert!(busy.try_join_next().is_none());
+    busy.shutdown().await;
+    cluster.stop();
+}
+
 /// A row that is written goes through the triggers; true of every place that it may have.
 async fn are_at_work(c: &mut Conn, id: u32) {
     for id in id..id + 6 {

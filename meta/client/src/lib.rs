@@ -5,11 +5,13 @@
 
 pub mod cache;
 pub mod http;
+mod premise;
 pub mod protocol;
 pub mod remote;
 pub mod request;
 pub mod token;
 
+pub use premise::Premise;
 pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};
 

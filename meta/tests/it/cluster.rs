@@ -1,10 +1,12 @@
 //! Three nodes on loopback: changes, fail-over, members, snapshots, and a client that follows.
 
 use crate::storage::Folder;
-use catalog::{Answer, Change, Command, Rejected, TableId};
+use catalog::{Answer, Catalog, Change, Command, Rejected, TableId};
 use meta::MetaNode;
 use meta_client::http::Http;
-use meta_client::{MemberChange, MemberRole, MetaError, MetaService, RemoteConfig, RemoteMeta};
+use meta_client::{
+    MemberChange, MemberRole, MetaError, MetaService, Premise, RemoteConfig, RemoteMeta,
+};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -148,6 +150,30 @@ async fn eventually(what: &str, mut done: impl FnMut() -> bool) {
         assert!(Instant::now() < until, "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_is_made_behind_others_as_long_as_its_premise_holds() {
+    let c = Cluster::start(1).await;
+    for name in ["s1", "s2"] {
+        c.node(0).submit("dba", put(name), None).await.unwrap();
+    }
+    let with_less_than = async |shards: usize| {
+        let premise = Premise {
+            epoch: 1,
+            holds: |now: &Catalog| now.shards.len() < shards,
+            patience: Duration::from_secs(30),
+        };
+        let Change::Catalog(command) = put("late") else {
+            panic!("no command");
+        };
+        let done = premise.propose(c.node(0), "dba", command).await;
+        done.map(|catalog| catalog.shards.len())
+    };
+    let (expected, now) = (1, 2);
+    let refused = Rejected::Epoch { expected, now };
+    assert_eq!(with_less_than(2).await, Err(refused.into()));
+    assert_eq!(with_less_than(3).await, Ok(3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

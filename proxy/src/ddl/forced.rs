@@ -5,8 +5,9 @@ use crate::exec::Run;
 use crate::session::turns::Met;
 use crate::session::{Done, Session, Stop};
 use catalog::reshard::{Goal, ReshardStep};
-use catalog::{Command, JobId};
+use catalog::{Catalog, Command, JobId};
 use errors::{Cause, MetadataError};
+use meta_client::Premise;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use tokio::time::{Instant, timeout_at};
@@ -28,15 +29,20 @@ pub(super) async fn end_way_back(
     let mut catalogs = meta.watch();
     let catalog = catalogs.borrow().clone();
     let user = s.client.of_cluster(&catalog)?;
-    let is_open = catalog.reshards.get(&job);
-    let is_open = is_open.is_some_and(|r| r.phase.is_switched());
-    if !is_open || !says_force(s, run) || !user.is_none_or(|u| u.is_admin()) {
+    let is_open = |c: &Catalog| c.reshards.get(&job).is_some_and(|r| r.phase.is_switched());
+    if !is_open(&catalog) || !says_force(s, run) || !user.is_none_or(|u| u.is_admin()) {
         return Ok(());
     }
     let (driver, step) = (0, ReshardStep::Aim(Goal::Ended));
     let order = Command::Reshard { job, driver, step };
-    // By this catalog: in another, the way back may have been taken.
-    let ordered = meta.propose_as(&s.client.user.name, order, Some(catalog.epoch));
+    // In a later catalog, the way back may have been taken.
+    let premise = Premise {
+        epoch: catalog.epoch,
+        holds: is_open,
+        patience: until.saturating_duration_since(Instant::now()),
+    };
+    let who = s.client.user.name.clone();
+    let ordered = premise.propose(&*meta, &who, order);
     s.unless_ended(ordered).await??;
     let ended = async {
         catalogs

@@ -5,13 +5,13 @@ use super::Change;
 use super::settled::BEHIND_CODE;
 use crate::exec::Run;
 use catalog::{Catalog, Command, Redefined, Rejected, Table, TableName};
-use meta_client::MetaError;
-use schema::redefined;
+use meta_client::{MetaError, Premise};
+use schema::{is_current, redefined};
 use sql::ObjectName;
 use sql::cursor::Cursor;
 use std::sync::Arc;
 
-/// How often it is tried while others change the catalog.
+/// How often it is tried while others change the same tables.
 const TRIES_MAX: u32 = 5;
 
 /// Tables that refer to these by foreign keys.
@@ -72,8 +72,14 @@ impl Change<'_> {
                 return read;
             }
             let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+            let premise = Premise {
+                epoch: catalog.epoch,
+                holds: |now: &Catalog| tables.iter().all(|t| is_current(t, &catalog, now)),
+                patience: self.patience(),
+            };
+            let tables = tables.clone();
             let command = Command::SetDefinitions { tables };
-            match meta.propose_as(user, command, Some(catalog.epoch)).await {
+            match premise.propose(&**meta, user, command).await {
                 Ok(now) => {
                     self.worker.set_catalog(now);
                     return read;
@@ -82,7 +88,7 @@ impl Change<'_> {
                 Err(error) => return Err(error.to_string()),
             }
         }
-        Err("others keep changing the catalog".to_string())
+        Err("others keep changing the table".to_string())
     }
 
     /// Waits for the catalog of an epoch to come here.

@@ -64,7 +64,7 @@ async fn define(
         let done = leased::run(s, home, None, run).await;
         let mut change = Change::of(s);
         let is_done = done.as_ref().is_ok_and(|done| done.error.is_none());
-        change.end_trigger_job(job, is_done).await;
+        change.end_trigger_job(job, &tables, is_done).await;
         let done = done?;
         let was_there = matches!(&done.conditions, Conditions::Known(said) if existed(said));
         if is_done && !was_there {
@@ -76,7 +76,7 @@ async fn define(
         return Ok(done);
     };
     let defined = change.define(&manager, home, name, run).await;
-    change.end_trigger_job(job, defined.is_ok()).await;
+    change.end_trigger_job(job, &tables, defined.is_ok()).await;
     let (ok, mut warnings) = defined?;
     let mut change = Change::of(s);
     if !existed(&warnings) {
@@ -107,13 +107,20 @@ impl Change<'_> {
     }
 
     /// The statement is done or not, whatever becomes of its job; one that stays is taken up by repeating it.
-    async fn end_trigger_job(&mut self, job: Option<Running>, is_done: bool) {
+    async fn end_trigger_job(&mut self, job: Option<Running>, tables: &[TableName], is_done: bool) {
         let Some(mut job) = job else { return };
         let ended = async {
             if !is_done {
                 return self.abandon_job(&job).await;
             }
             self.note_progress(&mut job, 0, ShardProgress::Done).await?;
+            // In one step with the job's end, or statements would be planned without the trigger.
+            let table = tables.last().and_then(|name| self.find(name));
+            if let Some(table) = table
+                && self.finish_changed(&job, &table).await.is_ok()
+            {
+                return Ok(());
+            }
             self.finish_job(&job, Effect::Nothing).await
         };
         if ended.await.is_err() {
