@@ -11,7 +11,7 @@ help:
 	@echo "make verify       format, lints, docs, house rules and tests; changes nothing"
 	@echo "make fix          format, and repair what lints can"
 	@echo "make fuzz        packets, logins and statements, SECONDS_EACH=60 each"
-	@echo "make sim          commits and recovery over model shards, SEEDS=10000"
+	@echo "make sim          commits, recovery and switches over model shards, SEEDS=10000"
 	@echo "make chaos        proxies, shards and messages lost at every step of COMMIT, ROUNDS=100"
 	@echo "make bench        the proxy beside the server itself and haproxy"
 
@@ -88,4 +88,4 @@ chaos: install-test-tools
 
 # Commits and recovery over model shards with seeds; SEEDS=100000 for more.
 sim:
-	SHARDWRIGHT_SEEDS=$${SEEDS:-10000} cargo test --release -p shardwright-txn --test simulation
+	SHARDWRIGHT_SEEDS=$${SEEDS:-10000} cargo test --release -p shardwright-txn -p shardwright-rebalance --test simulation

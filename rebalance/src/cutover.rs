@@ -1,6 +1,5 @@
-//! The switch: statements on the tables wait, the serving copies are renamed away, the next ones have the
-//! last changes and take their place, and the catalog says so. Whatever goes wrong before that last step is
-//! undone, and the statements go on as if nothing had been.
+//! The switch on the servers: while statements on the tables wait, the serving copies are renamed away, and
+//! the next ones get the last changes and take their place. [`crate::machine`] says in which order.
 //!
 //! A table that somebody uses cannot be renamed, so nothing that a transaction holds is lost; and a
 //! statement that comes past the proxies finds no table to write to.
@@ -11,6 +10,7 @@ use crate::copy::{LaneState, Shared};
 use crate::counters::{self, Counters};
 use crate::fence::Fence;
 use crate::locks::{no_wait, try_lock, wait_briefly};
+use crate::machine::{Name, Names, put_back};
 use crate::names::quoted;
 use crate::store::Place;
 use crate::table::{MovingTable, Route};
@@ -51,8 +51,6 @@ pub(crate) struct Cutover<'r> {
     fence: Fence,
     /// Where AUTO_INCREMENT of the copies was that went.
     counters: Counters,
-    /// Tables may have changed their names.
-    pub has_renamed: bool,
 }
 
 /// Asks all of them at once, and waits for every answer.
@@ -90,31 +88,29 @@ async fn undo_on(servers: &Servers, route: &Route, shard: ShardId) -> Result<(),
         conn.run(foreign::SETTINGS).await?;
     }
     for table in &route.tables {
-        let (away, name, next) = (quoted(&table.away), quoted(&table.name), table.next());
-        // Where nothing serves, the next copy has no business under the table's name.
-        if table.stays || !table.holders.contains(&shard) {
-            let is_in = table.targets.contains(&shard)
-                && !exists(&mut conn, &table.next).await?
-                && exists(&mut conn, &table.name).await?;
-            if is_in {
-                triggers::take(&mut conn, table).await?;
-                foreign::take(&mut conn, table).await?;
-                conn.run(&format!("RENAME TABLE {name} TO {next}")).await?;
-            }
-            continue;
-        }
-        if !exists(&mut conn, &table.away).await? {
-            continue;
-        }
-        let sql = match exists(&mut conn, &table.name).await? {
-            true => {
-                triggers::take(&mut conn, table).await?;
-                foreign::take(&mut conn, table).await?;
-                format!("RENAME TABLE {name} TO {next}, {away} TO {name}")
-            }
-            false => format!("RENAME TABLE {away} TO {name}"),
+        let there = Names {
+            own: exists(&mut conn, &table.name).await?,
+            away: exists(&mut conn, &table.away).await?,
+            next: exists(&mut conn, &table.next).await?,
         };
-        conn.run(&sql).await?;
+        let gives = !table.stays && table.holders.contains(&shard);
+        let pairs = put_back(there, gives, table.targets.contains(&shard));
+        if pairs.is_empty() {
+            continue;
+        }
+        if there.own {
+            triggers::take(&mut conn, table).await?;
+            foreign::take(&mut conn, table).await?;
+        }
+        let named = |name: &Name| match name {
+            Name::Own => quoted(&table.name),
+            Name::Away => quoted(&table.away),
+            Name::Next => table.next(),
+        };
+        let pairs = pairs.iter();
+        let pairs = pairs.map(|(from, to)| format!("{} TO {}", named(from), named(to)));
+        let pairs = pairs.collect::<Vec<_>>().join(", ");
+        conn.run(&format!("RENAME TABLE {pairs}")).await?;
     }
     // All of them are there by now.
     let serves = |t: &&MovingTable| !t.stays && t.holders.contains(&shard);
@@ -221,17 +217,14 @@ impl<'r> Cutover<'r> {
             others,
             fence,
             counters: Counters::new(),
-            has_renamed: false,
         })
     }
 
-    /// Everything between the hold, which the catalog has at `epoch`, and the last step.
-    pub(crate) async fn while_held(
+    /// Waits until the tables, which the catalog has as held at `epoch`, are not used any more.
+    pub(crate) async fn drain(
         &mut self,
         epoch: u64,
         (until, transactions_wait): (Instant, Duration),
-        comparison: &mut Comparison,
-        doubts: &BTreeSet<Doubt>,
     ) -> Result<(), Trouble> {
         let held = self.route.held();
         wait_for_epoch((self.servers, self.peers), held, epoch, until).await?;
@@ -239,11 +232,21 @@ impl<'r> Cutover<'r> {
         self.prove_unused(unused_by.min(until)).await?;
         let route = self.route;
         let ended = on_all(&mut self.conns, |_, conn| images::end(conn, route, until));
-        all(ended.await)?;
-        self.fence.end_the_gone(self.servers).await?;
-        self.has_renamed = true;
-        self.rename_away(until).await?;
-        // There can be no other change by now.
+        all(ended.await).map(drop)
+    }
+
+    pub(crate) async fn fence(&mut self) -> Result<(), Trouble> {
+        self.fence.end_the_gone(self.servers).await
+    }
+
+    /// Behind the renaming there can be no other change: the next copies get all, and must agree in the rows
+    /// that were in doubt.
+    pub(crate) async fn last_changes(
+        &mut self,
+        until: Instant,
+        comparison: &mut Comparison,
+        doubts: &BTreeSet<Doubt>,
+    ) -> Result<(), Trouble> {
         let applied = |lane: &LaneState| lane.applied.borrow().clone();
         self.catch_up(until, applied).await?;
         if !doubts.is_empty()
@@ -254,7 +257,7 @@ impl<'r> Cutover<'r> {
                 "the copies of {name} differ in the row {row}"
             )));
         }
-        self.rename_in(until).await
+        Ok(())
     }
 
     /// Waits until no transaction has used the tables: for a moment they are all locked at once.
@@ -351,7 +354,7 @@ impl<'r> Cutover<'r> {
         all(asked.await)
     }
 
-    async fn rename_away(&mut self, until: Instant) -> Result<(), Trouble> {
+    pub(crate) async fn rename_away(&mut self, until: Instant) -> Result<(), Trouble> {
         let (route, shared, lanes) = (self.route, self.shared, self.lanes);
         let mut turns = Vec::new();
         for lane in lanes.values() {
@@ -445,7 +448,7 @@ impl<'r> Cutover<'r> {
     }
 
     /// The next copies take the tables' names. Where the others then follow them, they begin here.
-    async fn rename_in(&mut self, until: Instant) -> Result<(), Trouble> {
+    pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), Trouble> {
         let (route, lanes) = (self.route, self.lanes);
         let mut turns = Vec::new();
         for lane in lanes.values() {

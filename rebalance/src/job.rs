@@ -1,22 +1,24 @@
 //! One redistribution, from what the catalog says of it to its next step.
 
 use crate::Trouble;
+use crate::attempt::{HeldTables, carry_out, propose};
 use crate::conns::Servers;
 use crate::cutover::undo;
 use crate::leave::leave;
+use crate::machine::{Duty, Reply, Stage, Switch, aims_at_switch, is_to_end};
 use crate::prepare::clean_up;
 use crate::progress::Reporter;
 use crate::table::Route;
 use crate::throttle::Throttle;
 use crate::work::Work;
-use catalog::reshard::Goal;
-use catalog::{Catalog, Command, JobId, Rejected, Reshard, ReshardPhase, ReshardStep};
-use meta_client::{MetaError, MetaService};
+use catalog::{Catalog, Command, JobId, Reshard, ReshardPhase, ReshardStep};
+use meta_client::MetaService;
 use peers::Peers;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 /// How often a job that waits for others looks whether it may begin.
 const LOOK: Duration = Duration::from_millis(200);
@@ -59,110 +61,54 @@ impl Context {
             step,
         }
     }
-
-    pub(crate) async fn step(&self, step: ReshardStep) -> Result<Arc<Catalog>, MetaError> {
-        self.meta.propose(self.command(step), None).await
-    }
-
-    /// The last step of a switch: the catalog says so.
-    pub(crate) async fn switch(&self) -> Result<(), Trouble> {
-        loop {
-            let Some((catalog, now)) = self.now() else {
-                return Err(Trouble::new("another proxy has taken the job over"));
-            };
-            // The step is bound to this epoch: no switch follows a pause that was acknowledged.
-            if now.asked.limits.paused {
-                return Err(Trouble::new("it was paused before the last step"));
-            }
-            let switch = self.command(ReshardStep::Switch { at_ms: now_ms() });
-            // Bound to this epoch, so that it can be known to come no more.
-            match self.meta.propose(switch, Some(catalog.epoch)).await {
-                Ok(_) => return Ok(()),
-                Err(MetaError::Rejected(Rejected::Epoch { .. })) => {}
-                Err(e @ MetaError::Rejected(_)) => return Err(e.into()),
-                Err(_) => return self.has_switched(&now).await,
-            }
-        }
-    }
-
-    /// Finds out whether the last step, to which no answer came, has happened: nothing else may be done
-    /// before that is known.
-    async fn has_switched(&self, before: &Reshard) -> Result<(), Trouble> {
-        let driver = self.servers.driver;
-        let (by, instead_of) = (driver, driver);
-        loop {
-            // A change of its own: a step that is still on its way finds another epoch behind it.
-            let catalog = match self.step(ReshardStep::Drive { by, instead_of }).await {
-                Ok(catalog) => catalog,
-                Err(e @ MetaError::Rejected(_)) => return Err(e.into()),
-                Err(_) => {
-                    tokio::time::sleep(LOOK).await;
-                    continue;
-                }
-            };
-            let now = catalog.reshards.get(&self.job());
-            return match now.is_some_and(|r| r.phase == before.phase) {
-                true => Err(Trouble::new(
-                    "the metadata service did not take the last step",
-                )),
-                false => Ok(()),
-            };
-        }
-    }
 }
 
 /// Works on a job until it is over, or somebody else's.
 pub(crate) async fn run(cx: Context) -> Result<(), Trouble> {
     while let Some((catalog, reshard)) = cx.now() {
-        if is_to_end(&reshard) {
-            cx.step(ReshardStep::End).await?;
-            continue;
-        }
         let route = || Route::of(&catalog, cx.job(), &reshard).map_err(Trouble::new);
-        match reshard.phase {
-            ReshardPhase::Held | ReshardPhase::HeldBack(_) => {
-                // Whoever held them is gone: nobody knows how far it came.
-                undo(&cx.servers, &route()?).await?;
-                cx.step(ReshardStep::Release).await?;
+        match Duty::of(&reshard, now_ms()) {
+            Duty::End => match propose(&cx, ReshardStep::End, Some(catalog.epoch)).await {
+                Reply::Done | Reply::Stale => {}
+                Reply::Failed(why) | Reply::Unknown(why) => return Err(why),
+            },
+            Duty::Recover => {
+                let switch = Switch::recover(cx.job(), &reshard);
+                let mut tables = LeftHeld(&cx.servers, route()?);
+                carry_out(&cx, switch, Duration::ZERO, &mut tables).await?;
             }
-            ReshardPhase::Ending(_) => {
+            Duty::CleanUp => {
                 cx.report.say("dropping what does not serve").await;
                 clean_up(&cx.servers, &catalog, &reshard).await?;
-                cx.step(ReshardStep::Forget).await?;
+                let forget = cx.command(ReshardStep::Forget);
+                cx.meta.propose(forget, None).await?;
             }
-            ReshardPhase::Copying if !reshard.asked.leaves.is_empty() => leave(&cx).await?,
-            ReshardPhase::Copying => match cx.copying.clone().try_acquire_owned() {
+            Duty::Leave => leave(&cx).await?,
+            Duty::Work if reshard.phase.is_switched() => work(&cx, route()?, None).await?,
+            Duty::Work => match cx.copying.clone().try_acquire_owned() {
                 Ok(turn) => work(&cx, route()?, Some(turn)).await?,
                 Err(_) => {
                     cx.report.say("waiting for other redistributions").await;
                     tokio::time::sleep(LOOK).await;
                 }
             },
-            ReshardPhase::Switched(_) => work(&cx, route()?, None).await?,
         }
     }
     Ok(())
 }
 
-/// True if its goal is that the other copies serve.
-pub(crate) fn aims_at_switch(now: &Reshard) -> bool {
-    match now.phase.is_switched() {
-        true => now.asked.goal == Goal::SwitchedBack,
-        false => now.asked.goal == Goal::Switched,
-    }
-}
+/// The tables of an attempt whose driver is gone, or was interrupted.
+struct LeftHeld<'s>(&'s Servers, Route);
 
-/// What is ordered, or its time is over. What cannot even begin can end.
-pub(crate) fn is_to_end(now: &Reshard) -> bool {
-    let way_back_ms = now.asked.limits.way_back_s.saturating_mul(1_000);
-    match now.phase {
-        ReshardPhase::Copying => now.asked.goal == Goal::Ended,
-        ReshardPhase::Switched(at) => match now.asked.goal {
-            Goal::Ended => true,
-            Goal::SwitchedBack => false,
-            Goal::Ready | Goal::Switched => now_ms().saturating_sub(at) >= way_back_ms,
-        },
-        _ => false,
+impl HeldTables for LeftHeld<'_> {
+    async fn run(&mut self, _: Stage, _: Instant) -> Result<(), Trouble> {
+        Err(Trouble::new(
+            "an attempt that was interrupted is not taken up",
+        ))
+    }
+
+    async fn let_go(&mut self, _: bool) -> Result<(), Trouble> {
+        undo(self.0, &self.1).await
     }
 }
 
@@ -180,7 +126,7 @@ async fn work(
         cx.report.trouble(&Trouble::new(text)).await;
         while let Some((_, now)) = cx.now()
             && matches!(now.phase, ReshardPhase::Switched(_))
-            && !is_to_end(&now)
+            && !is_to_end(&now, now_ms())
         {
             tokio::time::sleep(LOOK).await;
         }

@@ -3,16 +3,18 @@
 //! the shard is ended, before the catalog forgets it.
 
 use crate::Trouble;
-use crate::attempts::Attempts;
+use crate::attempt::{Ended, HeldTables, carry_out};
 use crate::conns::Servers;
 use crate::cutover::wait_for_epoch;
 use crate::fence::{Fence, beyond_reach};
-use crate::job::{Context, is_to_end};
+use crate::job::{Context, now_ms};
 use crate::locks::try_lock;
+use crate::machine::{Stage, Switch, is_to_end};
 use crate::names::quoted;
+use crate::pace::Attempts;
 use crate::throttle::Throttle;
 use catalog::reshard::named_locks;
-use catalog::{Catalog, Reshard, ReshardPhase, ReshardStep, ShardId, TableName};
+use catalog::{Catalog, Reshard, ReshardPhase, ShardId, TableName};
 use shard::ServerConn;
 use shard::account::end_other_sessions;
 use sql::ident::quote_string;
@@ -38,7 +40,7 @@ pub(crate) async fn leave(cx: &Context) -> Result<(), Trouble> {
         let Some((catalog, now)) = cx.now() else {
             return Ok(());
         };
-        if now.phase != ReshardPhase::Copying || is_to_end(&now) {
+        if now.phase != ReshardPhase::Copying || is_to_end(&now, now_ms()) {
             return Ok(());
         }
         if let Some(resting) = Throttle::resting(&now.asked.limits) {
@@ -70,52 +72,66 @@ async fn attempt(
         all.push(Leaving::open(&cx.servers, *shard).await?);
     }
     let pause = Duration::from_millis(now.asked.limits.pause_ms_max.into());
-    let held = cx.step(ReshardStep::Hold).await?;
-    let began = Instant::now();
-    let until = began + pause;
-    let tables: Vec<_> = now.asked.tables.iter().map(|t| t.name.clone()).collect();
-    let work = async {
-        wait_for_epoch((&cx.servers, &cx.peers), tables.clone(), held.epoch, until).await?;
-        for shard in &mut all {
-            let limits = (until, attempts.transactions_wait(pause));
-            shard.end(&cx.servers, (&held, &tables), limits).await?;
-        }
-        if held.lock_keeper().is_some_and(|s| leaves.contains(&s)) {
-            // One that was on its way to the shard meanwhile would be a lock that the next keeper does not
-            // know of.
-            wait_for_epoch(
-                (&cx.servers, &cx.peers),
-                named_locks().collect(),
-                held.epoch,
-                until,
-            )
-            .await?;
-            for shard in &mut all {
-                shard.end_sessions().await?;
-            }
-        }
-        Ok(())
+    let mut shards = AllLeaving {
+        cx,
+        job: now,
+        all,
+        transactions_wait: attempts.transactions_wait(pause),
     };
-    let mut done = match tokio::time::timeout_at(until, work).await {
-        Ok(done) => done,
-        Err(_) => Err(Trouble::new("it took longer than statements may wait")),
-    };
-    if done.is_ok() {
-        done = cx.switch().await;
-    }
-    match done {
-        Ok(()) => {
-            tracing::info!(job = cx.job().0, waited = ?began.elapsed(), "a shard has left");
-            cx.report.switched(began.elapsed());
+    match carry_out(cx, Switch::begin(cx.job(), now), pause, &mut shards).await? {
+        Ended::Switched(waited) => {
+            tracing::info!(job = cx.job().0, ?waited, "a shard has left");
+            cx.report.switched(waited);
             Ok(Ok(()))
         }
-        Err(trouble) => {
-            cx.step(ReshardStep::Release).await?;
+        Ended::GivenUp(trouble) => {
             if trouble.is_for_lock() {
                 attempts.was_blocked(pause);
             }
             Ok(Err(trouble))
         }
+    }
+}
+
+/// The shards of one attempt.
+struct AllLeaving<'j> {
+    cx: &'j Context,
+    job: &'j Reshard,
+    all: Vec<Leaving>,
+    transactions_wait: Duration,
+}
+
+impl HeldTables for AllLeaving<'_> {
+    async fn run(&mut self, stage: Stage, until: Instant) -> Result<(), Trouble> {
+        // No copy changes its name.
+        let Stage::Drain(epoch) = stage else {
+            return Ok(());
+        };
+        let (cx, asked) = (self.cx, &self.job.asked);
+        let (with, held) = ((&cx.servers, &cx.peers), cx.meta.watch().borrow().clone());
+        let tables: Vec<_> = asked.tables.iter().map(|t| t.name.clone()).collect();
+        wait_for_epoch(with, tables.clone(), epoch, until).await?;
+        for shard in &mut self.all {
+            let limits = (until, self.transactions_wait);
+            shard.end(&cx.servers, (&held, &tables), limits).await?;
+        }
+        if held
+            .lock_keeper()
+            .is_some_and(|s| asked.leaves.contains(&s))
+        {
+            // One that was on its way to the shard meanwhile would be a lock that the next keeper does not
+            // know of.
+            wait_for_epoch(with, named_locks().collect(), epoch, until).await?;
+            for shard in &mut self.all {
+                shard.end_sessions().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn let_go(&mut self, _: bool) -> Result<(), Trouble> {
+        self.all.clear();
+        Ok(())
     }
 }
 

@@ -7,11 +7,13 @@
 //! are renamed away, the new ones take their place, and the catalog says where rows are from then on. The
 //! old tables go on following, so that the way back stays open, and are dropped when it ends.
 //!
-//! [`advice`] and [`moves`] are pure: what to move, and which shards that concerns. [`driver`] runs the jobs.
+//! [`advice`] and [`moves`] are pure: what to move, and which shards that concerns. So is [`machine`]: what a
+//! job does next. [`driver`] runs the jobs.
 
 pub mod advice;
-mod attempts;
+mod attempt;
 mod cascade;
+mod changing;
 mod conns;
 mod copy;
 mod counters;
@@ -27,9 +29,11 @@ mod keepers;
 mod key;
 mod leave;
 mod locks;
+pub mod machine;
 pub mod moves;
 mod names;
 pub mod one_key;
+mod pace;
 mod place;
 mod prepare;
 mod privileges;

@@ -1,16 +1,19 @@
 //! Rows on their way in one direction: copied, followed, compared, and switched when that is wanted.
 
 use crate::Trouble;
-use crate::attempts::Attempts;
+use crate::attempt::{Ended, carry_out};
+use crate::changing::Changing;
 use crate::conns::Role;
 use crate::copy::{Lane, Shared};
-use crate::cutover::{Cutover, Lanes, undo};
+use crate::cutover::{Cutover, Lanes};
 use crate::examine::in_the_servers;
 use crate::fence::{BeyondReach, beyond_reach};
 use crate::follow::{Changes, follow};
-use crate::job::{Context, aims_at_switch, is_to_end};
+use crate::job::{Context, now_ms};
 use crate::keepers;
+use crate::machine::{Switch, aims_at_switch, is_to_end};
 use crate::names::Copy;
+use crate::pace::Attempts;
 use crate::place::Places;
 use crate::prepare::prepare;
 use crate::rehearse::READY;
@@ -18,11 +21,9 @@ use crate::store::Place;
 use crate::table::Route;
 use crate::throttle::{Throttle, rest};
 use crate::verify::{Compared, Comparison, Doubt, Pass};
-use catalog::record::PlacementRecord;
 use catalog::reshard::ReshardLimits;
-use catalog::{Change, Reshard, ReshardStep, ShardId};
+use catalog::{Reshard, ShardId};
 use futures_util::future::try_join_all;
-use meta_client::MetaError;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -162,7 +163,7 @@ impl<'c> Work<'c> {
             let Some((_, now)) = self.cx.now() else {
                 return Ok(());
             };
-            if now.phase != self.began.phase || is_to_end(&now) {
+            if now.phase != self.began.phase || is_to_end(&now, now_ms()) {
                 self.tasks.shutdown().await;
                 return Ok(());
             }
@@ -310,36 +311,26 @@ impl<'c> Work<'c> {
         if !cx.is_to_switch() {
             return Ok(false);
         }
-        let held = cx.step(ReshardStep::Hold).await?;
-        let began = Instant::now();
-        let until = began + pause;
-        let limits = (until, attempts.transactions_wait(pause));
-        let work = cutover.while_held(held.epoch, limits, &mut comparison, &self.doubts);
-        let mut done = match tokio::time::timeout_at(until, work).await {
-            Ok(done) => done,
-            Err(_) => Err(Trouble::new("it took longer than statements may wait")),
+        let mut tables = Changing {
+            cx,
+            job: &self.began,
+            route: &self.route,
+            tasks: &mut self.tasks,
+            open: Some((cutover, comparison)),
+            doubts: &self.doubts,
+            transactions_wait: attempts.transactions_wait(pause),
         };
-        if done.is_ok() {
-            done = self.last_step(&mut cutover).await;
-        }
-        match done {
-            Ok(()) => {
-                let waited = began.elapsed();
+        let switch = Switch::begin(cx.job(), &self.began);
+        let ended = carry_out(cx, switch, pause, &mut tables).await?;
+        drop(tables);
+        match ended {
+            Ended::Switched(waited) => {
                 tracing::info!(job = cx.job().0, ?waited, "tables have switched");
                 cx.report.switched(waited);
                 self.tasks.shutdown().await;
                 Ok(true)
             }
-            Err(trouble) => {
-                let has_renamed = cutover.has_renamed;
-                drop((cutover, comparison));
-                // Lanes may be anywhere in a table that moves back under them.
-                self.tasks.shutdown().await;
-                // Statements on the other shards must not wait for one that is away.
-                if has_renamed {
-                    undo(&cx.servers, &self.route).await?;
-                }
-                cx.step(ReshardStep::Release).await?;
+            Ended::GivenUp(trouble) => {
                 tracing::warn!(job = cx.job().0, %trouble, "an attempt to switch was given up");
                 self.resume().await?;
                 if trouble.is_for_lock() {
@@ -368,38 +359,6 @@ impl<'c> Work<'c> {
             },
             false => again,
         };
-        Ok(())
-    }
-
-    async fn last_step(&self, cutover: &mut Cutover<'_>) -> Result<(), Trouble> {
-        self.raise_ids(cutover).await?;
-        self.cx.switch().await
-    }
-
-    /// Ids that came from the server of a single table come from the metadata service from now on.
-    async fn raise_ids(&self, cutover: &mut Cutover<'_>) -> Result<(), Trouble> {
-        let catalog = self.cx.meta.watch().borrow().clone();
-        for moved in &self.began.asked.tables {
-            let (from, to, ids) = match self.route.serving {
-                Copy::Old => (&moved.before, &moved.after, &moved.auto_increment),
-                Copy::New => (&moved.after, &moved.before, &moved.auto_increment_before),
-            };
-            let was_single = matches!(from, PlacementRecord::Single(_));
-            let is_single = matches!(to, PlacementRecord::Single(_));
-            let table = catalog.tables.get(&moved.name);
-            if let (true, false) = (was_single, is_single)
-                && let (Some(auto), Some(table)) = (ids, table)
-            {
-                let next = cutover.next_id(&moved.name, &auto.column).await?;
-                let table = table.id;
-                let raise = Change::RaiseSequence { table, next };
-                match self.cx.meta.submit("redistribution", raise, None).await {
-                    // It is behind that id already.
-                    Ok(_) | Err(MetaError::Rejected(_)) => {}
-                    Err(e) => return Err(e.into()),
-                }
-            }
-        }
         Ok(())
     }
 }

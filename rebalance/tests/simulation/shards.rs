@@ -1,0 +1,154 @@
+//! Shards as far as the switch is concerned: copies of one table under their names, and the one connection
+//! that may rename them. What real servers do is in `tests/it/reshard/trapped.rs`.
+
+use crate::luck::Luck;
+use rebalance::machine::{Name, Names};
+use std::collections::BTreeMap;
+
+pub(crate) const SHARDS: usize = 3;
+pub(crate) const KEYS: usize = 6;
+
+/// A name on a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Slot {
+    Own,
+    /// Of the new copy if true, while it does not serve.
+    Spare(bool),
+}
+
+impl Slot {
+    fn of(name: Name, serves_new: bool) -> Slot {
+        match name {
+            Name::Own => Slot::Own,
+            Name::Away => Slot::Spare(serves_new),
+            Name::Next => Slot::Spare(!serves_new),
+        }
+    }
+}
+
+/// Values by key.
+type Rows = BTreeMap<usize, u64>;
+
+/// A RENAME on its way.
+#[derive(Debug, Clone)]
+pub(crate) struct Rename {
+    pub(crate) shard: usize,
+    pub(crate) conn: u64,
+    pub(crate) serves_new: bool,
+    pub(crate) pairs: &'static [(Name, Name)],
+}
+
+pub(crate) struct Shards {
+    copies: [BTreeMap<Slot, Rows>; SHARDS],
+    /// Connections below this one have been ended.
+    oldest_conn: [u64; SHARDS],
+    last_conn: u64,
+    /// The shard of each key in the old copies, and in the new ones.
+    places: [[usize; KEYS]; 2],
+}
+
+impl Shards {
+    pub(crate) fn new(luck: &mut Luck) -> Self {
+        let mut layout = || {
+            let (first, count) = (luck.below(SHARDS), 1 + luck.below(SHARDS));
+            std::array::from_fn(|_| (first + luck.below(count)) % SHARDS)
+        };
+        let mut shards = Self {
+            copies: Default::default(),
+            oldest_conn: [0; SHARDS],
+            last_conn: 0,
+            places: [layout(), layout()],
+        };
+        for key in 0..KEYS {
+            let copies = &mut shards.copies[shards.places[0][key]];
+            copies.entry(Slot::Own).or_default().insert(key, 0);
+        }
+        shards
+    }
+
+    pub(crate) fn place(&self, key: usize, is_new: bool) -> usize {
+        self.places[usize::from(is_new)][key]
+    }
+
+    /// True if the shard is to have one of the new copies, or of the old ones.
+    pub(crate) fn is_in(&self, shard: usize, is_new: bool) -> bool {
+        self.places[usize::from(is_new)].contains(&shard)
+    }
+
+    /// The row as statements find it.
+    pub(crate) fn row(&mut self, shard: usize, key: usize) -> Option<&mut u64> {
+        self.copies[shard].get_mut(&Slot::Own)?.get_mut(&key)
+    }
+
+    pub(crate) fn connect(&mut self, shard: usize, ends_others: bool) -> u64 {
+        self.last_conn += 1;
+        if ends_others {
+            self.oldest_conn[shard] = self.last_conn;
+        }
+        self.last_conn
+    }
+
+    pub(crate) fn is_open(&self, shard: usize, conn: u64) -> bool {
+        conn >= self.oldest_conn[shard]
+    }
+
+    pub(crate) fn names(&self, shard: usize, serves_new: bool) -> Names {
+        let has = |name| self.copies[shard].contains_key(&Slot::of(name, serves_new));
+        Names {
+            own: has(Name::Own),
+            away: has(Name::Away),
+            next: has(Name::Next),
+        }
+    }
+
+    /// All pairs or none; true if it is done.
+    pub(crate) fn rename(&mut self, r: &Rename) -> bool {
+        let mut copies = self.copies[r.shard].clone();
+        let is_valid = r.pairs.iter().all(|(from, to)| {
+            let rows = copies.remove(&Slot::of(*from, r.serves_new));
+            rows.is_some_and(|rows| copies.insert(Slot::of(*to, r.serves_new), rows).is_none())
+        });
+        let is_done = is_valid && self.is_open(r.shard, r.conn);
+        if is_done {
+            self.copies[r.shard] = copies;
+        }
+        is_done
+    }
+
+    /// Makes the next copies that are missing.
+    pub(crate) fn prepare(&mut self, serves_new: bool) {
+        for shard in self.places[usize::from(!serves_new)] {
+            let next = Slot::of(Name::Next, serves_new);
+            self.copies[shard].entry(next).or_default();
+        }
+    }
+
+    /// The next copies get the rows of those that were renamed away; `None` if one is not there.
+    pub(crate) fn catch_up(&mut self, serves_new: bool) -> Option<()> {
+        for key in 0..KEYS {
+            let (from, to) = (self.place(key, serves_new), self.place(key, !serves_new));
+            let value = *self.copies[from]
+                .get(&Slot::of(Name::Away, serves_new))?
+                .get(&key)?;
+            self.copies[to]
+                .get_mut(&Slot::of(Name::Next, serves_new))?
+                .insert(key, value);
+        }
+        Some(())
+    }
+
+    pub(crate) fn clean_up(&mut self) {
+        for copies in &mut self.copies {
+            copies.retain(|slot, _| *slot == Slot::Own);
+        }
+    }
+
+    /// How many rows there are, under whatever name.
+    pub(crate) fn rows(&self) -> usize {
+        self.copies
+            .iter()
+            .flat_map(|c| c.values())
+            .map(Rows::len)
+            .sum()
+    }
+}

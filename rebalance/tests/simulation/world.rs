@@ -1,0 +1,217 @@
+//! Proxies with their statements, the DBA, the faults, and what must hold at every step.
+
+use crate::Bug;
+use crate::driver::Attempt;
+use crate::luck::Luck;
+use crate::service::{Proposal, Service, serves_new};
+use crate::shards::{KEYS, Rename, Shards};
+use catalog::reshard::{Goal, ReshardLimits};
+use catalog::{Catalog, ReshardStep};
+use std::sync::Arc;
+
+/// With those that are fenced and still run.
+const PROXIES_MAX: usize = 4;
+
+/// An update that is planned, and has not reached its shard.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Statement {
+    key: usize,
+    shard: usize,
+    pub(crate) epoch: u64,
+}
+
+pub(crate) struct Proxy {
+    pub(crate) incarnation: u64,
+    /// The newest that it has heard of.
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) is_registered: bool,
+    pub(crate) has_account: bool,
+    is_frozen: bool,
+    pub(crate) statement: Option<Statement>,
+    pub(crate) attempt: Option<Attempt>,
+}
+
+/// A request whose sender has given up.
+pub(crate) enum Late {
+    Proposal(Proposal),
+    Rename(Rename),
+}
+
+pub(crate) struct World {
+    pub(crate) luck: Luck,
+    pub(crate) bug: Option<Bug>,
+    pub(crate) service: Service,
+    pub(crate) shards: Shards,
+    pub(crate) proxies: Vec<Proxy>,
+    pub(crate) late: Vec<Late>,
+    last_incarnation: u64,
+    /// The last value of each row that a client has had an OK for.
+    acknowledged: [u64; KEYS],
+}
+
+impl World {
+    pub(crate) fn new(seed: u64, bug: Option<Bug>) -> Self {
+        let mut luck = Luck::new(seed);
+        let limits = ReshardLimits {
+            way_back_s: [20, 3600][luck.below(2)],
+            ..ReshardLimits::default()
+        };
+        let mut world = Self {
+            service: Service::new(limits),
+            shards: Shards::new(&mut luck),
+            luck,
+            bug,
+            proxies: Vec::new(),
+            late: Vec::new(),
+            last_incarnation: 0,
+            acknowledged: [0; KEYS],
+        };
+        (0..2).for_each(|_| world.start_proxy());
+        world
+    }
+
+    fn start_proxy(&mut self) {
+        self.last_incarnation += 1;
+        self.proxies.push(Proxy {
+            incarnation: self.last_incarnation,
+            catalog: self.service.newest(),
+            is_registered: true,
+            has_account: true,
+            is_frozen: false,
+            statement: None,
+            attempt: None,
+        });
+    }
+
+    /// Of the DBA; one that the phase does not allow is refused.
+    pub(crate) fn order(&mut self, step: ReshardStep) -> Result<(), String> {
+        let (driver, epoch) = (0, None);
+        self.service
+            .apply(&Proposal {
+                driver,
+                step,
+                epoch,
+            })
+            .map(drop)
+    }
+
+    /// Perhaps a fault or an order.
+    pub(crate) fn disturb(&mut self) -> Result<(), String> {
+        let n = self.luck.below(self.proxies.len());
+        match self.luck.below(400) {
+            0..2 => self.proxies[n].is_frozen = true,
+            2..10 => self.proxies[n].is_frozen = false,
+            10..16 if self.proxies[n].is_frozen && self.proxies[n].is_registered => self.replace(n),
+            16..20 => self.service.next_epoch(),
+            20..26 => {
+                use Goal::{Ended, Ready, Switched, SwitchedBack};
+                let goals = [Ready, Switched, Switched, SwitchedBack, SwitchedBack];
+                let goal = goals[self.luck.below(goals.len())];
+                let goal = if self.luck.is_bad(30) { Ended } else { goal };
+                self.order(ReshardStep::Aim(goal))?;
+            }
+            26..30 => {
+                let Some(job) = self.service.job() else {
+                    return Ok(());
+                };
+                let mut limits = job.asked.limits.clone();
+                limits.paused = self.luck.is_bad(4);
+                self.order(ReshardStep::Limit(limits))?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A proxy loses its registration, and does not know it. Another one starts.
+    fn replace(&mut self, n: usize) {
+        self.proxies[n].is_registered = false;
+        if self.proxies.len() == PROXIES_MAX {
+            let dies = self.proxies.iter().position(|p| !p.is_registered);
+            self.proxies.remove(dies.unwrap());
+        }
+        self.start_proxy();
+    }
+
+    pub(crate) fn calm_down(&mut self) {
+        self.luck.is_calm = true;
+        self.proxies.retain(|p| p.is_registered);
+        self.proxies.iter_mut().for_each(|p| p.is_frozen = false);
+    }
+
+    /// One thing happens, in a tenth of a second.
+    pub(crate) fn step(&mut self) -> Result<(), String> {
+        self.service.now_ms += 100;
+        let n = self.luck.below(self.proxies.len());
+        match self.luck.below(64) {
+            0 => self.deliver_late(),
+            _ if self.proxies[n].is_frozen => Ok(()),
+            1..12 => {
+                self.hear_news(n);
+                Ok(())
+            }
+            12..32 => self.go_on_with_statement(n),
+            _ => self.drive(n),
+        }
+    }
+
+    fn deliver_late(&mut self) -> Result<(), String> {
+        match self.luck.take(&mut self.late) {
+            Some(Late::Proposal(p)) => drop(self.service.apply(&p)?),
+            Some(Late::Rename(r)) => drop(self.shards.rename(&r)),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Of a later catalog, which need not be the newest.
+    fn hear_news(&mut self, n: usize) {
+        let (all, proxy) = (&self.service.catalogs, &mut self.proxies[n]);
+        let later = &all[all.partition_point(|c| c.epoch <= proxy.catalog.epoch)..];
+        if !later.is_empty() {
+            proxy.catalog = later[self.luck.below(later.len())].clone();
+        }
+    }
+
+    /// Plans an update, or runs the one that is planned: it must find the last acknowledged value.
+    fn go_on_with_statement(&mut self, n: usize) -> Result<(), String> {
+        let proxy = &mut self.proxies[n];
+        let Some(statement) = proxy.statement.take() else {
+            let (catalog, key) = (&proxy.catalog, self.luck.below(KEYS));
+            let is_held = catalog.reshards.values().any(|job| job.phase.is_held());
+            proxy.statement = (!is_held).then(|| Statement {
+                key,
+                shard: self.shards.place(key, serves_new(catalog)),
+                epoch: catalog.epoch,
+            });
+            return Ok(());
+        };
+        if !proxy.has_account {
+            return Ok(());
+        }
+        let last = &mut self.acknowledged[statement.key];
+        match self.shards.row(statement.shard, statement.key) {
+            Some(value) if value == last => (*value, *last) = (*last + 1, *last + 1),
+            found => return Err(format!("{statement:?} finds {found:?} instead of {last}")),
+        }
+        Ok(())
+    }
+
+    /// Each row is there once, where the catalog says, and stays so whatever arrives yet.
+    pub(crate) fn check_end(&mut self) -> Result<(), String> {
+        while !self.late.is_empty() {
+            self.deliver_late()?;
+        }
+        let is_new = serves_new(&self.service.newest());
+        for (key, last) in self.acknowledged.iter().enumerate() {
+            let found = self.shards.row(self.shards.place(key, is_new), key);
+            if found.as_deref() != Some(last) {
+                return Err(format!("row {key} ends as {found:?} instead of {last}"));
+            }
+        }
+        match self.shards.rows() {
+            KEYS => Ok(()),
+            rows => Err(format!("{rows} rows are left")),
+        }
+    }
+}
