@@ -7,6 +7,9 @@ use crate::shardctl::fine;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 
 /// Tables a, b and c with one row each.
 async fn tables(port: u16) -> Conn {
@@ -152,6 +155,78 @@ async fn statements_of_other_proxies_are_waited_for_and_named() {
         .await
         .unwrap();
     assert!(running.await.is_err());
+    drop((c, second));
+    many.first.stop();
+}
+
+/// Requests for ids on their way to the metadata node.
+#[derive(Clone, Copy, PartialEq)]
+enum Leases {
+    None,
+    HeldUp,
+    Passing,
+}
+
+/// A port that leads to the node, on which requests for ids wait until they are [`Leases::Passing`].
+async fn line_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let relay = move |proxy: TcpStream, leases: watch::Sender<Leases>| async move {
+        let (mut from_proxy, mut to_proxy) = proxy.into_split();
+        let node = TcpStream::connect(("127.0.0.1", node)).await?;
+        let (mut from_node, mut to_node) = node.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_node, &mut to_proxy).await });
+        let mut bytes = vec![0; 1 << 16];
+        while let n @ 1.. = from_proxy.read(&mut bytes).await? {
+            if String::from_utf8_lossy(&bytes[..n]).contains("LeaseIds") {
+                leases.send_modify(|now| {
+                    if *now == Leases::None {
+                        *now = Leases::HeldUp;
+                    }
+                });
+                let mut news = leases.subscribe();
+                news.wait_for(|now| *now == Leases::Passing).await.unwrap();
+            }
+            to_node.write_all(&bytes[..n]).await?;
+        }
+        std::io::Result::Ok(())
+    };
+    tokio::spawn(async move {
+        while let Ok((proxy, _)) = listener.accept().await {
+            tokio::spawn(relay(proxy, leases.clone()));
+        }
+    });
+    port
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_insert_that_waits_for_ids_is_waited_for() {
+    let many = Many::start_over("epochs-ids", 2);
+    let mut c = tables(many.first.port).await;
+    let create = "CREATE TABLE n (id INT AUTO_INCREMENT PRIMARY KEY) SHARD BY HASH (id)";
+    c.query_drop(create).await.unwrap();
+    let (leases, mut news) = watch::channel(Leases::None);
+    let line = line_to_node(many.node_port(), leases.clone()).await;
+    let second = many.add_by("second", "", (line, false));
+    let mut writer = connect_as(second.port, "app", "pw").await;
+    let id = writer.id();
+    let insert = "INSERT INTO d.n VALUES (NULL), (NULL), (NULL), (NULL)";
+    let insert = tokio::spawn(async move { writer.query_drop(insert).await });
+    let held_up = news.wait_for(|now| *now == Leases::HeldUp);
+    let held_up = tokio::time::timeout(Duration::from_secs(30), held_up).await;
+    drop(held_up.unwrap());
+    // No shard has seen the statement, whose rows would not fit the table afterwards.
+    let alter = "ALTER TABLE n ADD COLUMN v INT NOT NULL DEFAULT 7";
+    c.query_drop("SET lock_wait_timeout = 1").await.unwrap();
+    let (code, text) = error_of(&mut c, alter).await;
+    let named = format!("session {id} of proxy second has used d.n");
+    assert!(code == 1205 && text.contains(&named), "{code}: {text}");
+    leases.send_replace(Leases::Passing);
+    insert.await.unwrap().unwrap();
+    c.query_drop("SET lock_wait_timeout = 30").await.unwrap();
+    c.query_drop(alter).await.unwrap();
+    let sum = c.query_first("SELECT SUM(v) FROM n").await.unwrap();
+    assert_eq!(sum, Some(28));
     drop((c, second));
     many.first.stop();
 }

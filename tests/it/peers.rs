@@ -40,12 +40,21 @@ impl Many {
 
     /// The same; if it `manages`, it has accounts of its own on the shards.
     pub fn add_with(&self, name: &str, settings: &str, manages: bool) -> Configured {
-        let node = std::fs::read_to_string(self.first.dir.join("meta/n1/port")).unwrap();
+        self.add_by(name, settings, (self.node_port(), manages))
+    }
+
+    /// That of the metadata node.
+    pub fn node_port(&self) -> u16 {
+        let port = std::fs::read_to_string(self.first.dir.join("meta/n1/port")).unwrap();
+        port.trim().parse().unwrap()
+    }
+
+    /// The same, which reaches the node by this port.
+    pub fn add_by(&self, name: &str, settings: &str, (node, manages): (u16, bool)) -> Configured {
         let dir = self.dir.join(name);
         std::fs::create_dir_all(&dir).unwrap();
         let meta = format!(
-            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"{name}\"\n",
-            node.trim(),
+            "endpoints = [\"127.0.0.1:{node}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"{name}\"\n",
             self.first.dir.join("token").display(),
             dir.display()
         );
