@@ -22,9 +22,6 @@ use sql::shard_by::{Rule, parse_rule};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a page waits for the sizes of tables.
-const SIZES_TIME: Duration = Duration::from_millis(250);
-
 /// What the admin port may ask for. It may be used from any thread.
 pub struct Orders {
     cluster: Arc<Cluster>,
@@ -86,10 +83,10 @@ impl Orders {
         self.visits.inspect()
     }
 
-    /// How large tables are, about; `None` if the shards take too long to say it. Then it is known soon.
-    pub async fn table_sizes(&self) -> Option<Arc<TableSizes>> {
+    /// How large tables are, about; `None` if the shards take longer to say it. Then it is known soon.
+    pub async fn table_sizes(&self, wait: Duration) -> Option<Arc<TableSizes>> {
         let asked = self.visits.sizes();
-        tokio::time::timeout(SIZES_TIME, asked).await.ok()
+        tokio::time::timeout(wait, asked).await.ok()
     }
 
     /// Branches of transactions over several shards that wait for a decision.

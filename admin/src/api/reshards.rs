@@ -8,6 +8,10 @@ use axum::routing::get;
 use axum::{Json, Router};
 use catalog::past::ReshardRecord;
 use catalog::{JobId, Reshard, State as Known};
+use std::time::Duration;
+
+/// How long advice waits for the sizes of tables; shardctl waits longer for the advice.
+const SIZES_TIME: Duration = Duration::from_secs(20);
 
 pub(super) const RESOURCE: Resource = Resource {
     reads: &[
@@ -19,7 +23,7 @@ pub(super) const RESOURCE: Resource = Resource {
         Read {
             path: "/v1/reshards/advice",
             answer: "ReshardAdvice[]",
-            summary: "How the load of each table group is spread, and what would even it out",
+            summary: "How load and bytes of each table group are spread, and what would even them out",
         },
         Read {
             path: "/v1/reshards/history",
@@ -48,6 +52,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("shards", "any"),
                 ("moves", "any"),
                 ("note", "string"),
+                ("is_uneven_in_size", "boolean"),
             ],
         },
         Schema {
@@ -141,7 +146,12 @@ async fn history(State(app): State<App>) -> Reply<Vec<ReshardRecord>> {
 async fn advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
     let loads = app.orders.proxies().partitions().await;
     let catalog = app.orders.meta().watch().borrow().clone();
-    Json(control::advise(&catalog, &loads))
+    let sizes = app.orders.table_sizes(SIZES_TIME).await;
+    Json(control::advise(
+        &catalog,
+        &loads,
+        &sizes.unwrap_or_default(),
+    ))
 }
 
 async fn list(State(app): State<App>) -> Reply<Vec<ReshardView>> {

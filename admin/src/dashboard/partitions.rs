@@ -13,6 +13,10 @@ use stats::{PartitionKey, PartitionLoad};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the page waits for the sizes of tables.
+const SIZES_TIME: Duration = Duration::from_millis(250);
 
 /// Partitions of a group that are listed: the busiest, if there are more.
 const ROWS_MAX: usize = 64;
@@ -96,7 +100,10 @@ struct Partitions {
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     let catalog = dashboard.orders.meta().watch().borrow().clone();
     let proxies = dashboard.orders.proxies();
-    let (loads, sizes) = tokio::join!(proxies.partitions(), dashboard.orders.table_sizes());
+    let (loads, sizes) = tokio::join!(
+        proxies.partitions(),
+        dashboard.orders.table_sizes(SIZES_TIME)
+    );
     let mut frame = dashboard.frame("Partitions", "/partitions");
     if sizes.is_none() {
         let why = "sizes: the shards are still counting, look again in a moment";

@@ -141,7 +141,7 @@ impl LimitChange {
     }
 }
 
-/// How the load of a table group is spread.
+/// How the load and the bytes of a table group are spread.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReshardAdvice {
     /// Its tables.
@@ -150,11 +150,14 @@ pub struct ReshardAdvice {
     pub shards: Vec<ShardShare>,
     /// Partitions that had better be elsewhere.
     pub moves: Vec<AdvisedMove>,
-    /// What there is to say of it.
+    /// What there is to say of its load.
     pub note: String,
+    /// A shard has much more of its bytes than its share.
+    #[serde(default)]
+    pub is_uneven_in_size: bool,
 }
 
-/// What a shard has of a table group's load.
+/// What a shard has of a table group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardShare {
     /// Its name.
@@ -163,6 +166,9 @@ pub struct ShardShare {
     pub statements: u64,
     /// What it would have had after the moves.
     pub after: u64,
+    /// Rows and indexes, as its server estimates them; `None` if that has not answered.
+    #[serde(default)]
+    pub bytes: Option<u64>,
 }
 
 /// A partition that had better be on another shard.

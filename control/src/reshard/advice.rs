@@ -1,9 +1,11 @@
-//! Which partitions are used too much where they are, and what would even that out.
+//! Which partitions are used too much where they are, what would even that out, and which groups fill one
+//! shard more than others.
 
 use super::{enabled, groups, names};
 use admin_types::reshard::{AdvisedMove, ReshardAdvice, ShardShare};
 use catalog::{Catalog, Function, Partition, ShardId, Table};
 use rebalance::advice::{PartitionWeights, spread};
+use schema::size::TableSizes;
 use stats::{PartitionKey, PartitionLoad};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +15,9 @@ pub(crate) type PartitionLoads = BTreeMap<PartitionKey, PartitionLoad>;
 
 /// Statements below which nothing is said of a table group: they may be anything.
 const STATEMENTS_MIN: u64 = 1_000;
-/// In percent: a shard may have so much more of the load than the others before a move is worth it.
+/// The same for its bytes: estimates of a few pages are mostly empty room.
+const BYTES_MIN: u64 = 1 << 20;
+/// In percent: a shard may have so much more than the others before a move is worth it.
 const UNEVEN_PERCENT: u64 = 20;
 
 fn partitions(tables: &[Arc<Table>]) -> &[Partition] {
@@ -36,22 +40,48 @@ pub(super) fn weights(tables: &[Arc<Table>], loads: &PartitionLoads) -> Partitio
     all.map(|p| (p.name.clone(), weight(p))).collect()
 }
 
-/// What each table group's load is like, those that are most uneven first.
-pub fn advise(catalog: &Catalog, loads: &PartitionLoads) -> Vec<ReshardAdvice> {
+/// What load and size of each table group are like; those whose load is most uneven come first.
+pub fn advise(catalog: &Catalog, loads: &PartitionLoads, sizes: &TableSizes) -> Vec<ReshardAdvice> {
     let groups = groups(catalog, None).unwrap_or_default();
     let mut all: Vec<_> = groups
         .values()
-        .map(|t| of_group(catalog, t, loads))
+        .map(|t| with_sizes(of_group(catalog, t, loads), (catalog, t), sizes))
         .collect();
     all.sort_by_key(|a| std::cmp::Reverse(spare_percent(a.shards.iter().map(|s| s.statements))));
     all
+}
+
+fn with_sizes(
+    mut advice: ReshardAdvice,
+    (catalog, tables): (&Catalog, &[Arc<Table>]),
+    sizes: &TableSizes,
+) -> ReshardAdvice {
+    for share in &mut advice.shards {
+        let shard = catalog.shards.values().find(|s| s.name == share.shard);
+        share.bytes = shard.and_then(|shard| {
+            let is_there = |t: &&Arc<Table>| {
+                !t.is_view() && t.sharding().is_some_and(|s| s.shards().contains(&shard.id))
+            };
+            let there = tables.iter().filter(is_there);
+            there
+                .map(|t| Some(sizes.of(shard.id, &t.name)?.bytes))
+                .sum()
+        });
+    }
+    // A shard that has not answered is not an empty one.
+    let bytes: Option<Vec<u64>> = advice.shards.iter().map(|s| s.bytes).collect();
+    advice.is_uneven_in_size = bytes.is_some_and(|bytes| {
+        bytes.iter().sum::<u64>() >= BYTES_MIN && spare_percent(bytes.into_iter()) >= UNEVEN_PERCENT
+    });
+    advice
 }
 
 /// How far the fullest is above an even share.
 fn spare_percent(loads: impl Iterator<Item = u64> + Clone) -> u64 {
     let (sum, n) = (loads.clone().sum::<u64>(), loads.clone().count() as u64);
     let most = loads.max().unwrap_or_default();
-    (most * n * 100 / sum.max(1)).saturating_sub(100)
+    let percent = u128::from(most) * u128::from(n) * 100 / u128::from(sum.max(1));
+    (percent as u64).saturating_sub(100)
 }
 
 /// Where a function puts each partition.
@@ -126,11 +156,13 @@ pub(super) fn of_group(
             true => *statements,
             false => later.get(shard).copied().unwrap_or_default(),
         },
+        bytes: None,
     });
     ReshardAdvice {
         tables: names(tables),
         shards: shares.collect(),
         moves,
         note: note.to_string(),
+        is_uneven_in_size: false,
     }
 }

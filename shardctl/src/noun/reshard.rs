@@ -180,7 +180,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         what: Moving,
     },
-    /// How the load of each table group is spread, and what would even it out.
+    /// How load and bytes of each table group are spread, and what would even them out.
     Advise,
     /// Start to copy rows; applications go on as before.
     #[command(

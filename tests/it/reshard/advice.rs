@@ -65,10 +65,7 @@ async fn hot_partitions_are_found_and_moved() {
     assert_eq!(counts(&cluster, 2, "m.t").await, [1, 2]);
     finish(&cluster);
     let text = fine(&cluster, &["reshard", "advise"]);
-    assert!(
-        text.contains("m.t") && !text.contains("--by-load"),
-        "{text}"
-    );
+    assert!(text.contains("m.t") && !text.contains("--by-"), "{text}");
     cluster.stop();
 }
 
@@ -87,6 +84,11 @@ async fn large_partitions_are_found_and_moved() {
         "ANALYZE TABLE t",
     ];
     run(&mut connect(cluster.port).await, &statements).await;
+    let advice = json(&cluster, &["reshard", "advise"]);
+    let [s1, s2] = [0, 1].map(|n| advice[0]["shards"][n]["bytes"].as_u64().unwrap());
+    assert!(s1 > 1 << 20 && s2 < 1 << 16, "{advice}");
+    let text = fine(&cluster, &["reshard", "advise"]);
+    assert!(text.contains("plan --spread m.t --by-size"), "{text}");
     let plan = fine(&cluster, &["reshard", "plan", "--spread", "--by-size"]);
     assert!(
         plan.contains("partition b of m.t, about 1 MiB, goes to s2"),

@@ -27,18 +27,28 @@ pub(super) async fn show(client: &Client) -> Shown {
                 s.statements.to_string(),
                 format!("{} %", s.statements * 100 / now),
                 format!("{} %", s.after * 100 / after),
+                s.bytes.map_or("?".to_string(), |b| {
+                    format!("{:.1}", b as f64 / f64::from(1 << 20))
+                }),
             ]);
         }
     }
-    table(&["tables", "shard", "statements", "share", "advised"], rows);
+    table(
+        &["tables", "shard", "statements", "share", "advised", "MiB"],
+        rows,
+    );
     for advice in &all {
         println!("{}: {}", advice.tables, advice.note);
         for m in &advice.moves {
             println!("  partition {} to {}", m.partition, m.shard);
         }
+        let one = advice.tables.split(", ").next().unwrap_or_default();
         if !advice.moves.is_empty() {
-            let one = advice.tables.split(", ").next().unwrap_or_default();
             println!("  shardctl reshard start --spread {one} --by-load --auto --wait");
+        }
+        if advice.is_uneven_in_size {
+            println!("  uneven in size; this reads its keys, and names what would even that out:");
+            println!("  shardctl reshard plan --spread {one} --by-size");
         }
     }
     Ok(0)
