@@ -393,3 +393,9 @@ SET @È = @É + 1
 SELECT @é, @e
 SELECT 9 INTO @ê
 SELECT @è
+
+SELECT @@in_transaction, @@in_transaction + 1, @@in_transaction = 0
+BEGIN
+SELECT @@in_transaction, @@in_transaction - 1
+SELECT @@in_transaction
+ROLLBACK

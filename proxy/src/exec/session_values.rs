@@ -104,7 +104,7 @@ fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Opt
         "WARNING_COUNT" => conditions(client.last.diagnostics.count()),
         "ERROR_COUNT" => conditions(client.last.diagnostics.errors()),
         "PSEUDO_THREAD_ID" => Some(client.info.id.to_string()),
-        "IN_TRANSACTION" => Some(u8::from(client.info.in_transaction()).to_string()),
+        "IN_TRANSACTION" => Some(count(client.info.in_transaction().into())),
         _ => None,
     }
 }
