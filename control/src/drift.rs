@@ -6,10 +6,11 @@ use crate::refresh::{self, holders};
 use admin_types::report::{Finding, Severity};
 use catalog::SameName;
 use catalog::definition::Column;
-use catalog::{Catalog, Placement, ShardId, Table, TableDefinition};
+use catalog::{Catalog, Placement, ShardId, Table, TableDefinition, TableName};
 use schema::{TableInfos, difference};
 use shard::{Login, ShardError};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -37,14 +38,10 @@ pub(crate) async fn read(login: &Login, catalog: &Catalog) -> Result<OnShard, Sh
 
 /// Compares again and again; what is new goes to the log, and how much there is to a metric.
 pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
-    let mut known: Vec<Finding> = Vec::new();
+    let (mut known, mut suspected) = (Vec::<Finding>::new(), Vec::new());
     loop {
         tokio::time::sleep(every).await;
         let catalog = cluster.catalog();
-        // While structure changes, shards differ for a moment.
-        if !catalog.jobs.is_empty() {
-            continue;
-        }
         let handles = cluster.shards.all();
         let mut shards = BTreeMap::new();
         for s in catalog.shards.values() {
@@ -54,14 +51,17 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
                 shards.insert(s.id, tables);
             }
         }
-        let mut found = compare(&catalog, &shards);
-        // A change since the comparison began would be mistaken for drift.
-        if cluster.catalog().epoch != catalog.epoch {
-            continue;
+        let now = cluster.catalog();
+        let mut found = compare(&at_rest(&catalog, &now), &shards);
+        let before = std::mem::replace(&mut suspected, found.clone());
+        if now.epoch != catalog.epoch {
+            // A change may have begun and been taken back meanwhile.
+            found.retain(|f| before.contains(f));
+        } else if catalog.jobs.is_empty() {
+            let (unknown, refused) = refresh::unknown(&catalog, &shards);
+            found.extend(refused);
+            refresh::take_over(cluster, catalog.epoch, unknown).await;
         }
-        let (unknown, refused) = refresh::unknown(&catalog, &shards);
-        found.extend(refused);
-        refresh::take_over(cluster, catalog.epoch, unknown).await;
         for f in found.iter().filter(|f| !known.contains(f)) {
             tracing::warn!(table = f.subject, drift = f.text, "{}", f.advice);
         }
@@ -70,6 +70,21 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
             .store(found.len() as u64, Ordering::Relaxed);
         known = found;
     }
+}
+
+/// The catalog with those tables alone that have not changed until `now`, and that no job or switch works on:
+/// the shards of others differ for a moment.
+pub(crate) fn at_rest(catalog: &Catalog, now: &Catalog) -> Catalog {
+    let is_busy = |c: &Catalog, name: &TableName| {
+        let is_in = |o: &TableName| o == name || o.table.is_empty() && o.database == name.database;
+        let mut switching = c.reshards.values().filter(|r| r.phase.is_held());
+        c.jobs.values().any(|job| job.objects.iter().any(is_in)) || switching.any(|r| r.moves(name))
+    };
+    let mut resting = catalog.clone();
+    Arc::make_mut(&mut resting.tables).retain(|name, table| {
+        now.tables.get(name) == Some(table) && !is_busy(catalog, name) && !is_busy(now, name)
+    });
+    resting
 }
 
 /// What differs, table by table. Shards that did not answer are left out.

@@ -82,7 +82,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     let is_changing = !catalog.jobs.is_empty() || cluster.catalog().epoch != catalog.epoch;
     let drifted = match is_changing {
         true => Vec::new(),
-        false => drift::compare(&catalog, &tables),
+        false => drift::compare(&drift::at_rest(&catalog, &catalog), &tables),
     };
     if is_changing {
         let text = "structure is being changed: tables are not compared now";

@@ -302,6 +302,16 @@ async fn a_proxy_notices_drift_by_itself() {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
         }
     };
+    // The job of another table is there all the time.
+    c.query_drop("CREATE TABLE drifts.u (a INT)").await.unwrap();
+    let mut in_the_way = connect(port).await;
+    let lock = "LOCK TABLES drifts.u READ";
+    in_the_way.query_drop(lock).await.unwrap();
+    let waiting = tokio::spawn(async move {
+        let alter = "ALTER TABLE drifts.u ADD b INT";
+        c.query_drop(alter).await.map(|()| c)
+    });
+    wait_for("\nshardwright_jobs 1\n").await;
     let mut server = connect(port).await;
     server
         .query_drop("ALTER TABLE drifts.t CHANGE id ident INT")
@@ -313,6 +323,8 @@ async fn a_proxy_notices_drift_by_itself() {
         .await
         .unwrap();
     wait_for("\nshardwright_schema_drift 0\n").await;
+    in_the_way.query_drop("UNLOCK TABLES").await.unwrap();
+    let mut c = waiting.await.unwrap().unwrap();
     c.query_drop("DROP DATABASE drifts").await.unwrap();
 }
 

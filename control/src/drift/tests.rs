@@ -1,7 +1,7 @@
 //! Which differences are found, and what is said of each.
 
 use super::*;
-use catalog::{TableId, TableName};
+use catalog::TableId;
 use schema::TableInfo;
 
 fn definition(list: &[(&str, &str)]) -> TableDefinition {

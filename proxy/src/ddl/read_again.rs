@@ -52,8 +52,9 @@ impl Change<'_> {
     pub(super) async fn read_again(&mut self, names: &[TableName]) {
         if let Err(why) = self.put_definitions(names).await {
             tracing::warn!(why, "the catalog has an old definition");
-            let text =
-                format!("the change is made; the catalog follows with the next drift check: {why}");
+            let text = format!(
+                "the change is made, but the catalog needs `shardctl table refresh`: {why}"
+            );
             self.notes.warn(BEHIND_CODE, text);
         }
     }
