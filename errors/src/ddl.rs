@@ -195,6 +195,13 @@ area! {
         "DDL job {job} is done on some shards only ({progress}). Repeat the same statement to go on with \
          it, or CANCEL DDL JOB {job} to give it up";
 
+    /// A RENAME TABLE that exchanges names was sent to a shard whose answer was lost. Done twice, it would
+    /// give the tables their old names there, and the new ones elsewhere. `SHOW DDL JOBS` shows which shards
+    /// have done it.
+    ExchangeInDoubt { job: u64, shard: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
+        "it is not known whether shard {shard} has exchanged these tables. Give them their old names on \
+         each server that has, CANCEL DDL JOB {job}, and repeat the statement";
+
     /// Whoever does not know of a change may plan against the old structure while it is made.
     /// `why` names the proxy.
     ProxyBehind { why: String } = ER_UNKNOWN_ERROR, Unavailable, Later:

@@ -253,14 +253,16 @@ impl MetaNode {
                 Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(f)))) => {
                     to = self.other(&f);
                 }
-                Ok(Err(e)) => return Err(MetaError::Unavailable(e.to_string())),
+                // The entry may be in the log by now.
+                Ok(Err(e)) => return Err(MetaError::Unknown(e.to_string())),
                 Err(_) => {
                     (maybe_done, why) = (true, "a majority of its nodes does not answer".into());
                 }
             }
             if let Some(address) = to {
                 if !forward {
-                    return Err(MetaError::Unavailable("another node leads".to_string()));
+                    why = "another node leads".to_string();
+                    break;
                 }
                 let sent = self
                     .http()?
@@ -274,13 +276,14 @@ impl MetaNode {
                 }
             }
             if Instant::now() > until {
-                return Err(match maybe_done {
-                    true => MetaError::Unknown(why),
-                    false => MetaError::Unavailable(why),
-                });
+                break;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+        Err(match maybe_done {
+            true => MetaError::Unknown(why),
+            false => MetaError::Unavailable(why),
+        })
     }
 
     /// A leader has sent something.

@@ -16,6 +16,7 @@ mod kept;
 mod like;
 mod maintain;
 mod on_shard;
+mod progress;
 mod put_back;
 mod read_again;
 mod references;

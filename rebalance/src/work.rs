@@ -163,7 +163,8 @@ impl<'c> Work<'c> {
             let Some((_, now)) = self.cx.now() else {
                 return Ok(());
             };
-            if now.phase != self.began.phase || is_to_end(&now, now_ms()) {
+            // A hold that arrived late may be older than this work.
+            if now.phase != self.began.phase || now.phase.is_held() || is_to_end(&now, now_ms()) {
                 self.tasks.shutdown().await;
                 return Ok(());
             }

@@ -69,6 +69,7 @@ mod reduction;
 mod references;
 mod reshard;
 mod resolve;
+mod resumed;
 mod rights;
 mod roles;
 mod schemas;

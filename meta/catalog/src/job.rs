@@ -68,9 +68,12 @@ pub struct DdlJob {
 
 /// How far a statement is on one shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "stored::ProgressRecord", into = "stored::ProgressRecord")]
 pub enum ShardProgress {
-    /// Not sent yet, or its answer is not known.
+    /// Not sent yet.
     Pending,
+    /// It may be carried out or not; with the last that is known.
+    Sent(String),
     /// Carried out.
     Done,
     /// Refused by the shard, with its words.
@@ -99,6 +102,7 @@ impl fmt::Display for ShardProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ShardProgress::Pending => f.write_str("pending"),
+            ShardProgress::Sent(last) => write!(f, "sent: {last}"),
             ShardProgress::Done => f.write_str("done"),
             ShardProgress::Failed(why) => write!(f, "failed: {why}"),
         }
@@ -196,7 +200,9 @@ impl From<&ShardProgress> for Checked {
     fn from(p: &ShardProgress) -> Self {
         match p {
             ShardProgress::Done => Checked::Rows,
-            ShardProgress::Pending | ShardProgress::Failed(_) => Checked::NotYet,
+            ShardProgress::Pending | ShardProgress::Sent(_) | ShardProgress::Failed(_) => {
+                Checked::NotYet
+            }
         }
     }
 }

@@ -1,17 +1,19 @@
 //! CREATE TABLE: where it goes, whether its keys allow that, and its entry in the catalog.
 
-use super::job::Running;
 use super::{Change, exists};
 use crate::exec::Run;
 use crate::session::Stop;
+use crate::session::waiting::unless_ended;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
 use errors::{ClientError, DdlError, RuleObstacle};
+use futures_util::future::try_join_all;
 use router::names::{Common, named};
 use router::plan::ddl::check::check_definition;
+use schema::size::of_table;
 use schema::users::Spread;
 use schema::{key, read, rule, server_changes};
-use shard::ServerConn;
+use shard::{ServerConn, ShardError};
 use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
 use sql::ident::quote_name;
@@ -72,20 +74,54 @@ impl Change<'_> {
             Some(sql) => sql,
             None => String::from_utf8_lossy(&splices.apply(run.text)).into_owned(),
         };
+        self.make_table(t, (name, &sql), (shards, by), run).await
+    }
+
+    /// Runs the job that makes it with this text on these shards.
+    async fn make_table(
+        &mut self,
+        t: &CreateTable,
+        (name, sql): (TableName, &str),
+        (shards, by): (Vec<ShardId>, Wanted),
+        run: Run<'_>,
+    ) -> Result<(), Stop> {
+        let catalog = self.worker.catalog();
         let statement = String::from_utf8_lossy(run.text).into_owned();
         let mut job = self
             .start_job(&statement, vec![name.clone()], &shards)
             .await?;
         self.check_users(&job, &name, by.spread(), &shards).await?;
+        let mut is_new = !job.resumed;
+        if is_new && t.if_not_exists {
+            let found = self.shards_with(&name, &shards).await;
+            is_new = found.as_ref().is_ok_and(Vec::is_empty);
+            if !is_new && (found.is_err() || by.spread().is_some()) {
+                // Its rows are not where a rule wants them. On the default shard it can be used as it is.
+                self.abandon_job(&job).await?;
+                let home = catalog
+                    .databases
+                    .get(&name.database)
+                    .map(|d| d.default_shard);
+                if !found?.into_iter().any(|shard| Some(shard) == home) {
+                    return Err(exists(&name).into());
+                }
+                self.notes.note(&exists(&name).into());
+                return Ok(());
+            }
+        }
         // One that was there before is not this statement's to drop.
         let drop = drop_sql(&name);
-        let undo = (!t.if_not_exists && !t.or_replace).then_some(drop.as_str());
-        self.run_job_or_undo(&mut job, &sql, undo).await?;
+        let undo = (is_new && !t.or_replace).then_some(drop.as_str());
+        self.run_job_or_undo(&mut job, sql, undo).await?;
         let made = self.table_entry(&name, by, shards[0], None).await;
         let table = match made.and_then(|t| self.check_references(&t).map(|()| t)) {
             Ok(table) => table,
             Err(stop) => {
-                self.take_back(&job, &name).await?;
+                // Where it cannot be dropped now, it stays behind.
+                if is_new {
+                    self.undo_job(&mut job, &drop).await;
+                }
+                self.abandon_job(&job).await?;
                 return Err(stop);
             }
         };
@@ -93,10 +129,20 @@ impl Change<'_> {
         self.raise_ids(&table, run).await
     }
 
-    async fn take_back(&mut self, job: &Running, name: &TableName) -> Result<(), Stop> {
-        // Where it cannot be dropped now, it stays behind: the drift check shows it.
-        self.undo_job(job, &drop_sql(name)).await;
-        self.abandon_job(job).await
+    /// Those that have a table of this name, which the catalog does not know.
+    async fn shards_with(
+        &self,
+        name: &TableName,
+        shards: &[ShardId],
+    ) -> Result<Vec<ShardId>, Stop> {
+        let ask = async |shard: &ShardId| {
+            let mut conn = self.connect_strongest(*shard).await?;
+            let found = of_table(&mut conn, name).await?;
+            Ok::<_, ShardError>(found.map(|_| *shard))
+        };
+        let asked = try_join_all(shards.iter().map(ask));
+        let found = unless_ended(&self.worker, self.io, &self.client.info, asked).await??;
+        Ok(found.into_iter().flatten().collect())
     }
 
     /// The rule: in the statement, waiting in the catalog, or that of the table it is LIKE. One that waits

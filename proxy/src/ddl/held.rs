@@ -1,8 +1,8 @@
 //! What takes rows away for good, or gives a name to another table, begins on no shard before every shard has
 //! given up the tables. A transaction that uses them would else find one shard changed and another not.
 
-use super::job::Running;
 use super::on_shard::{Answer, Ends};
+use super::progress::Running;
 use super::{Change, Held};
 use crate::session::waiting::Ending;
 use crate::session::{Stop, err_packet};
@@ -56,11 +56,7 @@ impl Change<'_> {
 
     async fn not_held(&mut self, job: &Running, why: ShardError) -> Stop {
         self.held.clear();
-        // One that was taken up is done on some shards, and stays until it is done on all.
-        let ended = match job.pending().is_empty() {
-            true => Ok(()),
-            false => self.abandon_job(job).await,
-        };
+        let ended = self.abandon_unless_begun(job).await;
         ended.err().unwrap_or(why.into())
     }
 

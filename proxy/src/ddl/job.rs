@@ -2,7 +2,7 @@
 
 use super::Change;
 use super::on_shard::{Answer, Ends};
-use super::turn::Turn;
+use super::progress::{Running, progress_of};
 use crate::exec::row_numbers;
 use crate::exec::write::add_info;
 use crate::session::Stop;
@@ -14,7 +14,7 @@ use catalog::{
 };
 use errors::DdlError;
 use futures_util::future::join_all;
-use meta_client::MetaError;
+use meta_client::{MetaError, Premise};
 use router::plan::ddl::steps::JobStep;
 use router::traits::is_word;
 use shard::ShardError;
@@ -22,10 +22,6 @@ use sql::Lexed;
 use std::sync::Arc;
 use wire::reply::OkPacket;
 
-/// Errors that say "it is done already", when a job is taken up again.
-const DONE_ALREADY: [u16; 12] = [
-    1007, 1008, 1050, 1051, 1060, 1061, 1091, 1146, 1017, 1359, 1360, 1826,
-];
 /// Shards with the same progress that an error names one by one.
 const NAMED_MAX: usize = 8;
 
@@ -40,46 +36,6 @@ fn with_warnings(info: &[u8], count: usize) -> Vec<u8> {
     match text.split_once("Warnings: ") {
         Some((before, _)) => format!("{before}Warnings: {count}").into_bytes(),
         None => info.to_vec(),
-    }
-}
-
-/// How far a shard is, by what it said.
-fn progress_of<T>(said: &Result<T, ShardError>, maybe_done: bool) -> ShardProgress {
-    match said {
-        Ok(_) => ShardProgress::Done,
-        Err(ShardError::Server { err, .. }) if maybe_done && DONE_ALREADY.contains(&err.code) => {
-            ShardProgress::Done
-        }
-        Err(e) => ShardProgress::Failed(e.to_string()),
-    }
-}
-
-/// A job that was started or taken up.
-pub(super) struct Running {
-    pub id: JobId,
-    pub shards: Vec<(ShardId, ShardProgress)>,
-    /// Why shards have not done it in this run.
-    pub failures: Vec<ShardError>,
-    resumed: bool,
-    on_database: bool,
-    /// What it changes.
-    objects: Vec<TableName>,
-    /// No other session works on them.
-    turn: Turn,
-}
-
-impl Running {
-    /// Shards that have not begun, in the order in which they will; none if others have done it already.
-    pub(super) fn pending(&self) -> Vec<ShardId> {
-        match self.resumed {
-            true => Vec::new(),
-            false => self.shards.iter().map(|(s, _)| *s).collect(),
-        }
-    }
-
-    /// This shard goes first.
-    pub(super) fn put_first(&mut self, shard: ShardId) {
-        self.shards.sort_by_key(|(s, _)| *s != shard);
     }
 }
 
@@ -106,66 +62,58 @@ impl Change<'_> {
     ) -> Result<Running, Stop> {
         let turn = self.take_turn(&objects, shards.first()).await?;
         let catalog = self.worker.catalog();
-        let on_database = objects.iter().any(|o| o.table.is_empty());
         let same = catalog.jobs.values().find_map(|j| match &j.kind {
             JobKind::Ddl(d) if d.statement == statement && j.objects == objects => Some((j.id, d)),
             _ => None,
         });
-        if let Some((id, job)) = same {
-            let mut shards = job.shards.clone();
-            if self.is_truncate(statement) {
-                // Rows may have come since, where it was done.
-                shards.iter_mut().for_each(|s| s.1 = ShardProgress::Pending);
+        let (id, mut progress) = match same {
+            Some((id, job)) => (id, job.shards.clone()),
+            None => {
+                let id = self.new_job(statement, &objects, shards).await?;
+                let pending = shards.iter().map(|s| (*s, ShardProgress::Pending));
+                (id, pending.collect())
             }
-            self.keep_no_images(&objects, &shards).await?;
-            return Ok(Running {
-                id,
-                shards,
-                failures: Vec::new(),
-                resumed: true,
-                on_database,
-                objects,
-                turn,
-            });
+        };
+        if self.is_truncate(statement) {
+            for (_, p) in progress.iter_mut().filter(|p| p.1 == ShardProgress::Done) {
+                *p = ShardProgress::Sent("rows may have come since".to_string());
+            }
         }
-        let database = self.client.database.name().map(str::to_string);
-        let command = Command::StartJob(NewJob {
-            database,
-            objects: objects.clone(),
-            shards: shards.to_vec(),
-            kind: NewJobKind::Ddl(statement.to_string()),
-        });
-        let catalog = self
-            .propose_job(command, (&objects, shards.first()))
-            .await?;
-        // The catalog may have gone on since: the job is known by what it locks, not by its number.
-        let ours = catalog.jobs.values().find(|j| j.objects == objects);
-        let Some(id) = ours.map(|j| j.id) else {
-            return Err(DdlError::JobCancelled.into());
-        };
-        let shards = shards
-            .iter()
-            .map(|s| (*s, ShardProgress::Pending))
-            .collect();
-        let job = Running {
-            id,
-            shards,
-            failures: Vec::new(),
-            resumed: false,
-            on_database,
-            objects: objects.clone(),
-            turn,
-        };
+        let job = Running::new(id, progress, objects, turn);
         // Who does not know of the job may plan against the old structure while it changes.
-        let mut ready = self.settled(catalog.epoch, &objects).await;
+        let mut ready = match job.resumed {
+            true => Ok(()),
+            false => {
+                self.settled(self.worker.catalog().epoch, &job.objects)
+                    .await
+            }
+        };
         if ready.is_ok() {
-            ready = self.keep_no_images(&objects, &job.shards).await;
+            ready = self.keep_no_images(&job.objects, &job.shards).await;
         }
         if let Err(why) = ready {
-            self.abandon_job(&job).await?;
+            self.abandon_unless_begun(&job).await?;
             return Err(why);
         }
         Ok(job)
+    }
+
+    async fn new_job(
+        &mut self,
+        statement: &str,
+        objects: &[TableName],
+        shards: &[ShardId],
+    ) -> Result<JobId, Stop> {
+        let command = Command::StartJob(NewJob {
+            database: self.client.database.name().map(str::to_string),
+            objects: objects.to_vec(),
+            shards: shards.to_vec(),
+            kind: NewJobKind::Ddl(statement.to_string()),
+        });
+        let catalog = self.propose_job(command, (objects, shards.first())).await?;
+        // The catalog may have gone on since: the job is known by what it locks, not by its number.
+        let ours = catalog.jobs.values().find(|j| j.objects == objects);
+        Ok(ours.ok_or(DdlError::JobCancelled)?.id)
     }
 
     /// Enters a job into the catalog, when none of another session is in its way.
@@ -209,8 +157,8 @@ impl Change<'_> {
             if job.shards[i].1 == ShardProgress::Done {
                 continue;
             }
-            let begun = job.shards.iter().any(|(_, p)| *p == ShardProgress::Done);
-            if begun && let Some(answers) = self.run_on_rest(job, i, sql).await {
+            let begun = job.has_begun();
+            if begun && let Some(answers) = self.run_on_rest(job, i, sql).await? {
                 // Once a shard has taken it, the others do it at once: it may take long.
                 for (i, answer) in answers {
                     self.note_answer(job, i, (answer, sql)).await?;
@@ -222,24 +170,25 @@ impl Change<'_> {
                 true => Ends::WithKill,
                 false => Ends::WithClient,
             };
+            self.note_sent(job, i).await?;
             let answer = self.run_on(job.shards[i].0, sql, ends).await;
-            let goes_on = self.note_answer(job, i, (answer, sql)).await?;
-            if !goes_on || !job.failures.is_empty() && undo.is_some() {
+            self.note_answer(job, i, (answer, sql)).await?;
+            if !job.failures.is_empty() && (undo.is_some() || !job.has_begun()) {
                 break;
             }
         }
         let Some(first) = job.failures.first().cloned() else {
             return Ok(());
         };
-        // Of a shard that was lost nobody knows what it did.
-        let refused = matches!(&first, ShardError::Server { .. }) && !job.resumed;
+        let is_known = !job.resumed && job.in_doubt().is_empty();
+        let refused = is_known && matches!(&first, ShardError::Server { .. });
         if let Some(undo) = undo.filter(|_| refused)
             && self.undo_job(job, undo).await
         {
             self.abandon_job(job).await?;
             return Err(first.into());
         }
-        if !job.shards.iter().any(|(_, p)| *p == ShardProgress::Done) {
+        if !job.may_have_begun() {
             self.abandon_job(job).await?;
             return Err(first.into());
         }
@@ -249,19 +198,25 @@ impl Change<'_> {
     /// Runs it on all shards from number `from` on that have not done it; `None` where that needs
     /// connections of the session.
     async fn run_on_rest(
-        &self,
+        &mut self,
         job: &Running,
         from: usize,
         sql: &str,
-    ) -> Option<Vec<(usize, Answer)>> {
+    ) -> Result<Option<Vec<(usize, Answer)>>, Stop> {
         if self.holds_tables() || self.is_under_locks() {
-            return None;
+            return Ok(None);
         }
         let rest = job.shards.iter().enumerate().skip(from);
         let rest = rest.filter(|(_, (_, progress))| *progress != ShardProgress::Done);
         let mut logins = Vec::new();
         for (i, (shard, _)) in rest {
-            logins.push((i, self.login_of_change(*shard)?));
+            let Some(login) = self.login_of_change(*shard) else {
+                return Ok(None);
+            };
+            logins.push((i, login));
+        }
+        for (i, _) in &logins {
+            self.note_sent(job, *i).await?;
         }
         let run = logins.iter().map(async |(i, login)| {
             let answer = match login {
@@ -270,47 +225,37 @@ impl Change<'_> {
             };
             (*i, answer)
         });
-        Some(join_all(run).await)
+        Ok(Some(join_all(run).await))
     }
 
-    /// Notes what a shard said; false if the job need not go on, since nothing is done anywhere.
+    /// Notes in the catalog alone that shard number `i` is about to get a statement.
+    pub(super) async fn note_sent(&mut self, job: &Running, i: usize) -> Result<(), Stop> {
+        let note = Command::Progress {
+            job: job.id,
+            shard: job.shards[i].0,
+            progress: ShardProgress::Sent("no answer yet".to_string()),
+        };
+        self.propose(note).await.map(drop)
+    }
+
+    /// Notes what a shard said.
     async fn note_answer(
         &mut self,
         job: &mut Running,
         i: usize,
         (mut answer, sql): (Answer, &str),
-    ) -> Result<bool, Stop> {
+    ) -> Result<(), Stop> {
         let (shard, before) = job.shards[i].clone();
-        let begun = job.shards.iter().any(|(_, p)| *p == ShardProgress::Done);
-        // What a shard that was lost has done is not known.
-        let is_lost = matches!(&answer, Err(e) if !matches!(e, ShardError::Server { .. }));
-        let maybe_done = job.resumed && before == ShardProgress::Pending;
         self.name_shard_of_rows(job, shard, &mut answer);
         if let Ok(said) = &mut answer {
-            self.note_ddl_ok(said, (job.on_database, begun), sql);
+            let on_database = job.objects.iter().any(|o| o.table.is_empty());
+            self.note_ddl_ok(said, (on_database, job.has_begun()), sql);
         }
-        let progress = progress_of(&answer, maybe_done);
-        job.shards[i].1 = progress.clone();
-        if let (ShardProgress::Failed(_), Err(e)) = (&progress, answer) {
-            job.failures.push(e);
-            let is_done = |(_, p): &(ShardId, ShardProgress)| *p == ShardProgress::Done;
-            if !job.shards.iter().any(is_done) && !job.resumed {
-                return Ok(false);
-            }
+        let progress = progress_of(&answer, &before);
+        if progress != ShardProgress::Done {
+            job.failures.extend(answer.err());
         }
-        // A repeated statement may find it done.
-        let progress = match is_lost {
-            true => ShardProgress::Pending,
-            false => progress,
-        };
-        let id = job.id;
-        let note = Command::Progress {
-            job: id,
-            shard,
-            progress,
-        };
-        self.propose(note).await?;
-        Ok(true)
+        self.note_progress(job, i, progress).await
     }
 
     /// "at row 2" is one server's number only where a shard has all rows.
@@ -375,6 +320,7 @@ impl Change<'_> {
             let name = catalog.shard_name(*shard);
             match progress {
                 ShardProgress::Failed(why) => failed.push(format!("{name}: {why}")),
+                ShardProgress::Sent(last) => failed.push(format!("{name}: perhaps done, {last}")),
                 ShardProgress::Pending => pending.push(format!("{name}: not tried")),
                 ShardProgress::Done => done.push(format!("{name}: done")),
             }
@@ -430,21 +376,44 @@ impl Change<'_> {
 
     /// Gives a job up; what it did on the shards must have been undone.
     pub(super) async fn abandon_job(&mut self, job: &Running) -> Result<(), Stop> {
-        let catalog = self.propose(Command::AbandonJob { job: job.id }).await?;
+        // Bound to an epoch: if it arrives late, the statement may have been repeated by then.
+        let premise = Premise {
+            epoch: self.worker.catalog().epoch,
+            holds: |_: &Catalog| true,
+            patience: self.patience(),
+        };
+        let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+        let abandon = Command::AbandonJob { job: job.id };
+        let catalog = premise.propose(&**meta, user, abandon).await?;
+        self.worker.set_catalog(catalog.clone());
         // Who comes next must not take it for one that was left.
         self.followed(catalog.epoch).await;
         job.turn.end().await;
         Ok(())
     }
 
+    /// The same before anything is sent. One that was taken up stays until it is done on all shards.
+    pub(super) async fn abandon_unless_begun(&mut self, job: &Running) -> Result<(), Stop> {
+        match job.resumed {
+            true => Ok(()),
+            false => self.abandon_job(job).await,
+        }
+    }
+
     /// Undoes what a job did, where it did it; false if a shard did not let it, which the operator's log
     /// shows.
-    pub(super) async fn undo_job(&mut self, job: &Running, sql: &str) -> bool {
+    pub(super) async fn undo_job(&mut self, job: &mut Running, sql: &str) -> bool {
         let mut undone = true;
-        for (shard, progress) in job.shards.clone() {
-            if progress == ShardProgress::Done
-                && let Err(e) = self.run_on(shard, sql, Ends::WithKill).await
-            {
+        for i in 0..job.shards.len() {
+            if job.shards[i].1 != ShardProgress::Done {
+                continue;
+            }
+            // If this proxy dies now, who repeats the statement must not leave the shard out.
+            let undoing = ShardProgress::Sent("it was to be undone".to_string());
+            if self.note_progress(job, i, undoing).await.is_err() {
+                return false;
+            }
+            if let Err(e) = self.run_on(job.shards[i].0, sql, Ends::WithKill).await {
                 tracing::warn!(error = %e, sql, "what was done could not be undone");
                 undone = false;
             }

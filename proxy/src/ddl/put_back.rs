@@ -2,9 +2,9 @@
 //! again, where that loses nothing, and the client gets the server's error.
 
 use super::Change;
-use super::job::{OF_VALUES, Running};
+use super::job::OF_VALUES;
 use super::on_shard::{Answer, Ends};
-use super::rehearsal::is_of_rows;
+use super::progress::{Running, is_of_rows};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::{ShardId, ShardProgress, TableName};
@@ -97,7 +97,8 @@ impl Change<'_> {
         for (i, clauses) in ways {
             let shard = job.shards[i].0;
             // If this proxy dies now, who repeats the statement must not leave the shard out.
-            self.note_progress(job, i, ShardProgress::Pending).await?;
+            let undoing = ShardProgress::Sent("it was to be put back".to_string());
+            self.note_progress(job, i, undoing).await?;
             let sql = format!(
                 "ALTER TABLE {} {clauses}",
                 quote_qualified(&name.database, &name.table)
@@ -120,7 +121,9 @@ impl Change<'_> {
     fn may_put_back(&self, job: &Running) -> bool {
         let by_rows =
             |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_of_rows(err));
-        let has_answered = |(_, p): &(ShardId, ShardProgress)| *p != ShardProgress::Pending;
+        let has_answered = |(_, p): &(ShardId, ShardProgress)| {
+            matches!(p, ShardProgress::Done | ShardProgress::Failed(_))
+        };
         let settings = &self.client.settings.all;
         let sees_warnings = ["max_error_count", "sql_notes"]
             .iter()

@@ -3,7 +3,7 @@
 //! error, and nothing has been done anywhere.
 
 use super::Change;
-use super::job::Running;
+use super::progress::{Running, is_of_rows};
 use crate::exec::Run;
 use crate::session::Stop;
 use crate::session::settings::is_on;
@@ -11,7 +11,6 @@ use crate::session::waiting::unless_ended;
 use catalog::{ShardId, Table, TableName};
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
-use wire::reply::ErrPacket;
 
 /// Larger tables are not copied for it: what shards have done is put back then (`put_back.rs`).
 const COPY_BYTES_MAX: u64 = 1 << 30;
@@ -28,14 +27,6 @@ const OF_ROWS: [&str; 9] = [
     "GENERATED",
     "AS",
 ];
-
-/// True for an error that a server gives for a row: duplicates, NULLs, values that do not fit, failed
-/// conditions.
-pub(super) fn is_of_rows(err: &ErrPacket) -> bool {
-    /// Those without a class of their own.
-    const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
-    matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
-}
 
 pub(super) fn depends_on_rows(run: Run<'_>) -> bool {
     run.lexed.tokens.iter().any(|t| {

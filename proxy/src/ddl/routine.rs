@@ -1,6 +1,6 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
-use super::job::Running;
+use super::progress::Running;
 use super::{Change, answer, triggers};
 use crate::exec::{Run, leased, transaction};
 use crate::session::diagnostics::Diagnostics;
@@ -103,14 +103,17 @@ impl Change<'_> {
             return self.check_free(tables, run).await.map(|()| None);
         }
         let statement = String::from_utf8_lossy(run.text);
-        self.start_job(&statement, known, &[home]).await.map(Some)
+        let job = self.start_job(&statement, known, &[home]).await?;
+        self.note_sent(&job, 0).await?;
+        Ok(Some(job))
     }
 
     /// The statement is done or not, whatever becomes of its job; one that stays is taken up by repeating it.
     async fn end_trigger_job(&mut self, job: Option<Running>, tables: &[TableName], is_done: bool) {
         let Some(mut job) = job else { return };
         let ended = async {
-            if !is_done {
+            // What is refused now may have been done by an earlier run.
+            if !is_done && !job.resumed {
                 return self.abandon_job(&job).await;
             }
             self.note_progress(&mut job, 0, ShardProgress::Done).await?;

@@ -1,6 +1,7 @@
 //! Dropping, renaming and emptying tables; databases.
 
 use super::Change;
+use super::progress::exchanges_names;
 use super::read_again::referring;
 use crate::exec::Run;
 use crate::session::Stop;
@@ -144,6 +145,18 @@ impl Change<'_> {
         let mut job = self
             .start_job(&step.sql, step.objects, &step.shards)
             .await?;
+        if let Some(&n) = job.in_doubt().first().filter(|_| exchanges_names(&renames)) {
+            let shard = self
+                .worker
+                .catalog()
+                .shard_name(job.shards[n].0)
+                .to_string();
+            return Err(DdlError::ExchangeInDoubt {
+                job: job.id.0,
+                shard,
+            }
+            .into());
+        }
         for (name, placement) in placements {
             let spread = Spread::of(placement);
             self.check_users(&job, name, spread, &step.shards).await?;
@@ -214,7 +227,7 @@ impl Change<'_> {
         let mut job = self.start_job(&sql, objects, &shards).await?;
         // A proxy that starts now finds the job in the catalog and counts the database as there.
         if let Err(e) = self.open_to_accounts(&shards, name).await {
-            self.abandon_job(&job).await?;
+            self.abandon_unless_begun(&job).await?;
             return Err(e);
         }
         self.run_job(&mut job, &sql).await?;

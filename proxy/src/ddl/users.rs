@@ -2,7 +2,7 @@
 //! run inside their own server, whatever their names come to mean.
 
 use super::Change;
-use super::job::Running;
+use super::progress::Running;
 use crate::session::Stop;
 use catalog::{ShardId, TableName};
 use errors::{DdlError, NameList};
@@ -31,7 +31,7 @@ impl Change<'_> {
             match answer {
                 Ok(some) => found.extend(some),
                 Err(e) => {
-                    self.abandon_job(job).await?;
+                    self.abandon_unless_begun(job).await?;
                     return Err(e);
                 }
             }
@@ -39,7 +39,7 @@ impl Change<'_> {
         if found.is_empty() {
             return Ok(());
         }
-        self.abandon_job(job).await?;
+        self.abandon_unless_begun(job).await?;
         let (table, objects) = (name.to_string(), found.into_iter().collect::<NameList>());
         Err(DdlError::UsedInside { table, objects }.into())
     }

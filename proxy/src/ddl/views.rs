@@ -1,11 +1,11 @@
 //! Views: on one shard, or on all if each of them can answer for its part.
 
-use super::job::Running;
+use super::progress::Running;
 use super::{Change, Defines};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
-use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
+use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
 use errors::{DdlError, NameError};
 use meta_client::MetaError;
 use router::names::{Common, Named, named};
@@ -66,7 +66,7 @@ impl Change<'_> {
             Ok(definition) => definition,
             // One that was not answered is asked again when the statement is repeated.
             Err(e) if !matches!(e, Stop::Server(_)) => return Err(e),
-            Err(e) => return Err(self.take_view_back(&job, (name, old), (&drop, e)).await),
+            Err(e) => return Err(self.take_view_back(&mut job, (name, old), (&drop, e)).await),
         };
         if rows.is_some() && definition.view.is_none() {
             // Without its query nobody could know what it needs.
@@ -98,16 +98,22 @@ impl Change<'_> {
     /// A table that a new view shows has gone meanwhile.
     async fn take_view_back(
         &mut self,
-        job: &Running,
+        job: &mut Running,
         (name, old): (TableName, Option<Arc<Table>>),
         (drop, why): (&str, Stop),
     ) -> Stop {
         self.undo_job(job, drop).await;
-        let ended = match old {
-            None => self.abandon_job(job).await,
-            Some(_) => self.finish_job(job, Effect::DropTables(vec![name])).await,
+        let ended = async {
+            if old.is_none() {
+                return self.abandon_job(job).await;
+            }
+            // The old one is gone with it, and that is what the job has done.
+            for i in 0..job.shards.len() {
+                self.note_progress(job, i, ShardProgress::Done).await?;
+            }
+            self.finish_job(job, Effect::DropTables(vec![name])).await
         };
-        ended.err().unwrap_or(why)
+        ended.await.err().unwrap_or(why)
     }
 
     fn home_of_view(&self, name: &TableName, query: usize, run: Run<'_>) -> Result<Home, Stop> {

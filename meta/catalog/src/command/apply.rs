@@ -34,10 +34,7 @@ impl Catalog {
                 next.job_mut(*job)?.note(*shard, progress);
             }
             Command::FinishJob { job, effect } => next.finish_job(*job, effect)?,
-            Command::AbandonJob { job } => {
-                next.job_mut(*job)?;
-                next.jobs.remove(job);
-            }
+            Command::AbandonJob { job } => next.abandon_job(*job)?,
             Command::StartReshard(new) => next.start_reshard(new)?,
             Command::Reshard { job, driver, step } => next.step_reshard(*job, *driver, step)?,
             Command::SetDefinitions { tables } => {
@@ -263,6 +260,17 @@ impl Catalog {
                 return Err(Rejected::Moving(id.0, object, text));
             }
         }
+        Ok(())
+    }
+
+    fn abandon_job(&mut self, job: JobId) -> Result<(), Rejected> {
+        for name in self.job_mut(job)?.objects.clone() {
+            // An entry of its own: who has read the table on a shard meanwhile can see that it was touched.
+            if let Some(table) = self.tables.get(&name).map(|t| Table::clone(t)) {
+                self.tables_mut().insert(name, Arc::new(table));
+            }
+        }
+        self.jobs.remove(&job);
         Ok(())
     }
 

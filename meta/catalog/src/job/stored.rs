@@ -20,6 +20,40 @@ pub(super) struct NewRecord {
     shards: Vec<ShardId>,
 }
 
+/// Earlier versions know no [`ShardProgress::Sent`]: to them it is a failure with these first words.
+const SENT: &str = "sent: ";
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum ProgressRecord {
+    Pending,
+    Done,
+    Failed(String),
+}
+
+impl From<ShardProgress> for ProgressRecord {
+    fn from(progress: ShardProgress) -> Self {
+        match progress {
+            ShardProgress::Pending => Self::Pending,
+            ShardProgress::Sent(last) => Self::Failed(format!("{SENT}{last}")),
+            ShardProgress::Done => Self::Done,
+            ShardProgress::Failed(why) => Self::Failed(why),
+        }
+    }
+}
+
+impl From<ProgressRecord> for ShardProgress {
+    fn from(record: ProgressRecord) -> Self {
+        match record {
+            ProgressRecord::Pending => Self::Pending,
+            ProgressRecord::Done => Self::Done,
+            ProgressRecord::Failed(why) => match why.strip_prefix(SENT) {
+                Some(last) => Self::Sent(last.to_string()),
+                None => Self::Failed(why),
+            },
+        }
+    }
+}
+
 impl From<Job> for JobRecord {
     fn from(job: Job) -> Self {
         let statement = job.statement_text();
