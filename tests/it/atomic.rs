@@ -18,6 +18,7 @@ mod semi_sync;
 mod tpcc;
 mod transfers;
 mod upgrade;
+mod xa_and_replicas;
 
 use crate::cluster::{connect_as, error_of};
 use bed::{Bed, keys};

@@ -9,15 +9,17 @@ use crate::objects::run;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 
-const WAITING: &str =
+pub(super) const WAITING: &str =
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%'";
+
+/// From now on, what is in the binary log waits for a replica before the engine has it.
+pub(super) const LOSSLESS: &str = "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, \
+    GLOBAL rpl_semi_sync_master_timeout = 3600000, GLOBAL rpl_semi_sync_master_enabled = 1";
 
 /// Inserts a row whose COMMIT is in the binary log, and waits for ever; the number of its connection.
 async fn unacknowledged(port: u16, id: u32) -> u32 {
     let (mut c, mut writer) = (session(port).await, session(port).await);
-    let lossless = "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, \
-        GLOBAL rpl_semi_sync_master_timeout = 3600000, GLOBAL rpl_semi_sync_master_enabled = 1";
-    run(&mut c, &[lossless]).await;
+    run(&mut c, &[LOSSLESS]).await;
     let thread = writer.id();
     tokio::spawn(async move {
         writer

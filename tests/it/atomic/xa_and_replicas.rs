@@ -1,0 +1,93 @@
+//! Why mode `xa` is refused on MariaDB with replicas: XA statements reach the binary log before the engine,
+//! and after a crash between the two nothing brings them together. A wait for a semi-synchronous replica that
+//! does not exist keeps a statement in just that place. If this fails with a new version, the refusal may go.
+
+use super::facts::{has, session};
+use super::semi_sync::{LOSSLESS, WAITING};
+use super::{SETTLED, comes_to};
+use crate::cluster::{Cluster, connect, try_connect};
+use crate::failures::Victim;
+use crate::objects::run;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
+use std::time::{Duration, Instant};
+
+/// Kills the server when the last statement is in its binary log, and starts it again.
+async fn crash_in(cluster: &Cluster, before: &[&str], last: &'static str) -> Conn {
+    let port = cluster.shard_port;
+    let (mut c, mut writer) = (session(port).await, session(port).await);
+    let durable = "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1";
+    run(&mut c, &[durable]).await;
+    run(&mut writer, before).await;
+    run(&mut c, &[LOSSLESS]).await;
+    tokio::spawn(async move { writer.query_drop(last).await });
+    comes_to(&mut c, WAITING, 1).await;
+    Victim::of(cluster, "s1").kill_and_start();
+    let until = Instant::now() + 2 * SETTLED;
+    while let Err(e) = try_connect(port, "root", "").await {
+        assert!(Instant::now() < until, "the server does not come back: {e}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    session(port).await
+}
+
+async fn prepared(c: &mut Conn) -> Vec<String> {
+    let rows: Vec<Row> = c.query("XA RECOVER").await.unwrap();
+    rows.iter().map(|r| r.get("data").unwrap()).collect()
+}
+
+/// The error at which a replica stops.
+async fn stops_with(replica: &mut Conn) -> u32 {
+    let until = Instant::now() + 2 * SETTLED;
+    loop {
+        let status: Option<Row> = replica.query_first("SHOW SLAVE STATUS").await.unwrap();
+        match status.as_ref().unwrap().get("Last_SQL_Errno").unwrap() {
+            0 => assert!(Instant::now() < until, "the replica goes on: {status:?}"),
+            code => return code,
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_crash_leaves_xa_in_the_binary_log_that_the_engine_lacks_and_replicas_stop() {
+    let (cluster, other) = (
+        Cluster::start("xa-log", 1, &[]),
+        Cluster::start("xa-replica", 1, &[]),
+    );
+    let port = cluster.shard_port;
+    let mut c = connect(port).await;
+    let log: Row = c.query_first("SHOW MASTER STATUS").await.unwrap().unwrap();
+    let (file, position): (String, u64) = (log.get(0).unwrap(), log.get(1).unwrap());
+    let table = "CREATE TABLE facts.t (id INT PRIMARY KEY)";
+    run(&mut c, &["CREATE DATABASE facts", table]).await;
+
+    let a = ["XA START 'a'", "INSERT INTO t VALUES (1)", "XA END 'a'"];
+    let mut c = crash_in(&cluster, &a, "XA PREPARE 'a'").await;
+    assert!(prepared(&mut c).await.is_empty());
+
+    let b = [
+        "XA START 'b'",
+        "INSERT INTO t VALUES (2)",
+        "XA END 'b'",
+        "XA PREPARE 'b'",
+    ];
+    let mut c = crash_in(&cluster, &b, "XA COMMIT 'b'").await;
+    assert_eq!(prepared(&mut c).await, ["b"]);
+    // As recovery does. The server itself is right then.
+    run(&mut c, &["XA COMMIT 'b'"]).await;
+    assert!(!has(&mut c, 1).await && has(&mut c, 2).await);
+
+    let mut replica = connect(other.shard_port).await;
+    let change = format!(
+        "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {port}, MASTER_USER = 'root', \
+         MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {position}"
+    );
+    // What the proxy of the first server has written meanwhile is beside the point.
+    let only = "SET GLOBAL server_id = 77, GLOBAL replicate_wild_do_table = 'facts.%'";
+    run(&mut replica, &[only, &change, "START SLAVE"]).await;
+    assert_eq!(stops_with(&mut replica).await, 1397);
+    assert_eq!(prepared(&mut replica).await, ["a"]);
+    cluster.stop();
+    other.stop();
+}
