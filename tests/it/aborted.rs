@@ -2,6 +2,7 @@
 //! meanwhile, and what is left afterwards.
 
 mod anomalies;
+mod foreign_keys;
 mod guard;
 mod statements;
 

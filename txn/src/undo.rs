@@ -16,11 +16,13 @@ pub mod driver;
 mod entry;
 pub mod finish;
 mod guard;
+mod links;
 pub mod marks;
 mod name;
 pub mod needed;
 mod obstacle;
 pub mod recovery;
+mod related;
 pub mod setup;
 mod statements;
 mod table;
@@ -29,6 +31,7 @@ mod triggers;
 pub use compensation::{Compensation, Others, UndoAnswer, UndoStep, Undone};
 pub use name::is_of_undo;
 pub use obstacle::NotUndoable;
+pub use related::IsAtRest;
 pub use table::{Cascade, Surroundings, UndoTable};
 
 /// Settings of a connection that defines undo tables and triggers, or undoes: every value that a column can

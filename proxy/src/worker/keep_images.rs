@@ -2,12 +2,15 @@
 
 use super::Worker;
 use super::kept_tables::Ready;
-use catalog::{Job, JobKind, ShardId, TableName};
+use catalog::{Catalog, Job, JobKind, Placement, ShardId, TableName};
 use shard::ShardError;
 use std::time::Instant;
 use txn::undo::driver::connect;
 use txn::undo::needed::relied_on;
 use txn::undo::setup::{Kept, keep_images, keep_images_or_give_way, row_bytes};
+
+/// How many tables get their triggers ahead of need, together with one that they share a foreign key with.
+const RELATED_MAX: usize = 16;
 
 impl Worker {
     /// Sees to it that a shard keeps images of what changes in a table from now on. A caller `in_transaction`
@@ -27,11 +30,7 @@ impl Worker {
         if found.is_some_and(|r| r.since.elapsed() < relied_on(kept_for)) {
             return Ok(Kept::Ready);
         }
-        let is_it = |o: &TableName| {
-            o.database == table.database && (o.table.is_empty() || o.table == table.table)
-        };
-        let changes = |j: &Job| matches!(j.kind, JobKind::Ddl(_)) && j.objects.iter().any(is_it);
-        if catalog.jobs.values().any(changes) {
+        if is_being_changed(&catalog, table) {
             return Ok(Kept::Busy("its structure is being changed".into()));
         }
         let shards = self.shared.shards();
@@ -40,10 +39,18 @@ impl Worker {
         };
         let since = Instant::now();
         let mut conn = connect(handle.strongest()).await?;
+        let at_rest = |other: &TableName| is_at_rest(&self.catalog(), other);
         let kept = match in_transaction {
-            true => keep_images_or_give_way(&mut conn, table, kept_for).await?,
-            false => keep_images(&mut conn, table, kept_for).await?,
+            true => keep_images_or_give_way(&mut conn, table, kept_for, &at_rest).await?,
+            false => keep_images(&mut conn, table, kept_for, &at_rest).await?,
         };
+        for other in related(&catalog, table).filter(|_| kept == Kept::Ready) {
+            let ahead = keep_images_or_give_way(&mut conn, other, kept_for, &at_rest).await?;
+            // Whoever changes it tries again.
+            if matches!(ahead, Kept::Busy(_)) {
+                break;
+            }
+        }
         if kept == Kept::Ready && known.epoch.get() == catalog.epoch {
             let row_bytes = row_bytes(&mut conn, table).await?;
             known.put(
@@ -63,4 +70,35 @@ impl Worker {
         let found = self.kept_tables.find(shard, table);
         found.map_or(0, |r| r.row_bytes)
     }
+}
+
+fn is_being_changed(catalog: &Catalog, table: &TableName) -> bool {
+    let is_it = |o: &TableName| {
+        o.database == table.database && (o.table.is_empty() || o.table == table.table)
+    };
+    let changes = |j: &Job| matches!(j.kind, JobKind::Ddl(_)) && j.objects.iter().any(is_it);
+    catalog.jobs.values().any(changes)
+}
+
+fn is_at_rest(catalog: &Catalog, table: &TableName) -> bool {
+    let mut moving = catalog.reshards.values();
+    catalog.tables.contains_key(table)
+        && !is_being_changed(catalog, table)
+        && !moving.any(|r| r.phase.is_held() && r.moves(table))
+}
+
+/// Tables that a transaction is likely to change after this one. Their images need triggers on this one,
+/// which cannot be made once it uses it. Reference tables are left out: all that refer to them would pay.
+fn related<'c>(catalog: &'c Catalog, table: &'c TableName) -> impl Iterator<Item = &'c TableName> {
+    let refers = |child: &TableName, parent: &TableName| {
+        let child = catalog.tables.get(child);
+        child.is_some_and(|c| c.definition.foreign_keys.iter().any(|k| k.table == *parent))
+    };
+    let all = catalog.tables.values();
+    let names = all.filter(|t| !matches!(t.placement, Placement::Reference));
+    let names = names.map(|t| &t.name).filter(move |name| *name != table);
+    let related = names.filter(move |name| refers(name, table) || refers(table, name));
+    related
+        .filter(|name| is_at_rest(catalog, name))
+        .take(RELATED_MAX)
 }

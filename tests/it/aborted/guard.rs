@@ -15,7 +15,7 @@ const BOTH: [&str; 3] = [
     "UPDATE t SET v = v + 5 WHERE id = 2",
 ];
 /// Writers of the session's database that wait for word.
-const WAITING: &str = "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
+pub(super) const WAITING: &str = "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
                        WHERE DB = DATABASE() AND STATE = 'User sleep'";
 
 async fn values(c: &mut Conn) -> Vec<i64> {
@@ -23,7 +23,7 @@ async fn values(c: &mut Conn) -> Vec<i64> {
 }
 
 /// Another session in the database of one.
-async fn beside(c: &mut Conn) -> Conn {
+pub(super) async fn beside(c: &mut Conn) -> Conn {
     let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
     let mut other = connect(cluster().port).await;
     let mode = "SET shardwright_transaction_mode = compensating";

@@ -116,7 +116,9 @@ async fn a_table_in_use_is_not_waited_for_long() {
         .query_drop("ALTER TABLE t ADD w INT")
         .await
         .unwrap();
-    let kept = setup::keep_images(&mut conn, &table, KEPT).await.unwrap();
+    let kept = setup::keep_images(&mut conn, &table, KEPT, &|_| true)
+        .await
+        .unwrap();
     assert_eq!(kept, Kept::Ready);
     twins.end().await;
 }
@@ -149,7 +151,10 @@ async fn tables_that_cannot_be_undone_are_told() {
         ("seen", "its engine is VIEW"),
     ] {
         let name = TableName::new(&database, table);
-        match setup::keep_images(&mut conn, &name, KEPT).await.unwrap() {
+        match setup::keep_images(&mut conn, &name, KEPT, &|_| true)
+            .await
+            .unwrap()
+        {
             Kept::Never(said) => assert!(said.to_string().contains(why), "{said}"),
             other => panic!("{table}: {other:?}"),
         }
@@ -161,7 +166,7 @@ async fn tables_that_cannot_be_undone_are_told() {
         .chain([("nothing", Kept::Missing)])
     {
         let name = TableName::new(&database, table);
-        let found = setup::keep_images(&mut conn, &name, KEPT).await;
+        let found = setup::keep_images(&mut conn, &name, KEPT, &|_| true).await;
         assert_eq!(found.unwrap(), kept);
     }
     for (table, _) in there {
@@ -183,7 +188,7 @@ async fn triggers_go_when_nobody_needs_them() {
     let t = TableName::new(&database, "t");
     // A shorter time does not take away what another proxy relies on.
     let short = Duration::from_secs(1);
-    let kept = setup::keep_images(&mut conn, &t, short).await;
+    let kept = setup::keep_images(&mut conn, &t, short, &|_| true).await;
     assert_eq!(kept.unwrap(), Kept::Ready);
     tokio::time::sleep(2 * short).await;
     needed::remove_unneeded(&mut conn).await.unwrap();

@@ -173,8 +173,12 @@ impl<'a> Twins<'a> {
         for table in infos.keys() {
             let table = TableName::new(&database, table);
             for _ in 0..2 {
-                until_ready(async || setup::keep_images(&mut conn, &table, KEPT).await.unwrap())
-                    .await;
+                until_ready(async || {
+                    setup::keep_images(&mut conn, &table, KEPT, &|_| true)
+                        .await
+                        .unwrap()
+                })
+                .await;
             }
         }
         let all = setup::tables(&mut conn).await.unwrap().tables;
@@ -208,7 +212,7 @@ impl<'a> Twins<'a> {
         assert_eq!(kept, plain, "triggers change nothing");
     }
 
-    /// Lets others past the guard, as where rows change by foreign keys.
+    /// Lets others past the guard, as where a handler swallows its error.
     pub async fn unguard(&mut self) {
         for t in self.tables.iter() {
             remove_marks(&mut self.kept, &t.table().table).await;

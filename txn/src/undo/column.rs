@@ -71,6 +71,8 @@ pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
         }
         // Its own text has six digits.
         "float" => format!("CAST(CAST({value} AS DOUBLE) AS BINARY)"),
+        // The other end of a foreign key may have no zeros in front.
+        _ if column.data_type.ends_with("zerofill") => format!("CAST({value} + 0 AS BINARY)"),
         _ if column.collation.is_empty() => format!("LEFT(CAST({value} AS BINARY), {chars})"),
         _ if column.collation.contains("nopad") => format!("WEIGHT_STRING(LEFT({value}, {chars}))"),
         // Other characters may weigh as much as a space.

@@ -11,6 +11,7 @@ use super::{column, marks};
 use catalog::definition::{Column, TableDefinition, UniqueKey};
 use errors::{ClientError, TransactionError};
 use sql::ident::quote_string;
+use std::fmt::Display;
 
 /// How long a writer waits for word of a transaction, a millisecond at a time. It has the row's lock
 /// meanwhile, so this is short, as against waits for a lock.
@@ -21,7 +22,7 @@ const POSTS: u16 = 1_024;
 /// Characters of a value that count for its mark. Longer ones that begin alike share one.
 const CHARS_MAX: u32 = 3_072;
 
-/// A key of which no two rows have the same value: its columns, and how much of each is in it.
+/// A key whose values get marks: its columns, and how much of each is in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct GuardedKey(Vec<(Column, u32)>);
 
@@ -47,8 +48,15 @@ impl GuardedKey {
         keys.filter_map(of_key).collect()
     }
 
-    /// The mark of its value in `row`, `OLD` or `NEW`; NULL if a part is. `n` tells the keys apart.
-    fn mark(&self, n: usize, row: &str) -> String {
+    /// One end of a foreign key.
+    pub(super) fn of(definition: &TableDefinition, columns: &[String]) -> Option<GuardedKey> {
+        let whole = |name: &String| Some((definition.column(name)?.clone(), CHARS_MAX));
+        let parts: Option<_> = columns.iter().map(whole).collect();
+        parts.map(GuardedKey)
+    }
+
+    /// The mark of its value in `row`, `OLD` or `NEW`; NULL if a part is. `n` keeps the keys apart.
+    pub(super) fn mark(&self, n: impl Display, row: &str) -> String {
         let parts = self.0.iter();
         let parts =
             parts.map(|(c, chars)| format!(", ',', HEX({})", column::in_key(c, row, *chars)));
@@ -57,7 +65,7 @@ impl GuardedKey {
     }
 
     /// A condition: an update leaves it as it is.
-    fn stays(&self) -> String {
+    pub(super) fn stays(&self) -> String {
         let same = self.0.iter().map(|(c, _)| column::same(c, "OLD", "NEW"));
         same.collect::<Vec<_>>().join(" AND ")
     }
@@ -105,13 +113,7 @@ impl UndoTable {
             };
             self.guarded.iter().enumerate().map(of_key).collect()
         };
-        // Marks change after a writer's snapshot although its row does not, which must be no error (1020).
-        let isolated = has_snapshot_isolation.then(|| {
-            let all = with("SET STATEMENT innodb_snapshot_isolation = OFF FOR ");
-            format!("{UNDOING} IS NULL AND @@innodb_snapshot_isolation THEN {all}ELSEIF ")
-        });
-        let (isolated, all) = (isolated.unwrap_or_default(), with(""));
-        format!("IF {isolated}{UNDOING} IS NULL THEN {all}END IF; ")
+        unless_undoing(with, has_snapshot_isolation)
     }
 
     /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
@@ -119,26 +121,48 @@ impl UndoTable {
     ///
     /// Under LOCK TABLES MariaDB may refuse to write a table that several triggers name (1442). Then the read
     /// does: nobody else is in the table, and no such transaction can be undone.
-    fn meet(&self, mark: &str, head: &str) -> String {
+    pub(super) fn meet(&self, mark: &str, head: &str) -> String {
         let guard = self.guard_name();
-        let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
-        let error = ClientError::from(TransactionError::RowInDoubt);
-        let (code, text) = (error.code(), quote_string(&error.to_string(), false));
+        let wait = wait_for_word();
         format!(
             "BEGIN DECLARE this BINARY(16) DEFAULT {mark}; \
              DECLARE EXIT HANDLER FOR 1062, 1442 BEGIN \
              DECLARE holder BINARY(16); DECLARE waited_ms INT DEFAULT 0; \
              DECLARE EXIT HANDLER FOR NOT FOUND, 1442 BEGIN END; \
              {head}SELECT gid INTO holder FROM {guard} WHERE mark = this LOCK IN SHARE MODE; \
-             IF NOT (holder <=> {GID}) THEN WHILE IS_FREE_LOCK({stays}) DO \
-             IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
-             SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
-             SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; \
+             IF NOT (holder <=> {GID}) THEN {wait}\
              IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; \
              ELSE {head}UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END IF; END; \
              IF this IS NOT NULL THEN {head}INSERT INTO {guard} VALUES (this, {GID}); \
-             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; END IF; END IF; END; ",
-            code.sqlstate, code.number
+             IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; END IF; END IF; END; "
         )
     }
+}
+
+/// What `with` makes of a head for each of its statements, for all connections but those that undo.
+pub(super) fn unless_undoing(
+    with: impl Fn(&str) -> String,
+    has_snapshot_isolation: bool,
+) -> String {
+    // Marks change after a writer's snapshot although its row does not, which must be no error (1020).
+    let isolated = has_snapshot_isolation.then(|| {
+        let all = with("SET STATEMENT innodb_snapshot_isolation = OFF FOR ");
+        format!("{UNDOING} IS NULL AND @@innodb_snapshot_isolation THEN {all}ELSEIF ")
+    });
+    let (isolated, all) = (isolated.unwrap_or_default(), with(""));
+    format!("IF {isolated}{UNDOING} IS NULL THEN {all}END IF; ")
+}
+
+/// Waits until the transaction in the variable `holder` stays, or fails. It counts in `waited_ms`.
+pub(super) fn wait_for_word() -> String {
+    let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
+    let error = ClientError::from(TransactionError::RowInDoubt);
+    let (code, text) = (error.code(), quote_string(&error.to_string(), false));
+    format!(
+        "WHILE IS_FREE_LOCK({stays}) DO \
+         IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
+         SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
+         SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; ",
+        code.sqlstate, code.number
+    )
 }

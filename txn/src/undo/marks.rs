@@ -1,6 +1,7 @@
 //! What proxies do for the write guard: they give word of transactions, and take their marks
 //! away.
 
+use super::links::NEW_PARENT;
 use super::name::{PROVISIONAL, guard_table};
 use super::setup::undo_tables;
 use super::table::literal;
@@ -87,9 +88,38 @@ pub(super) async fn remove_with_word(
     for (images, _) in images {
         if !remove(conn, images, gids).await?.is_empty() {
             tokio::time::sleep(NOTICED).await;
+            remove_new_parents(conn, images, gids).await?;
         }
     }
     give_word(conn, STAYS, (&[], gids)).await
+}
+
+/// Writers take other marks away when they have word. That of a new parent they share, and with one child
+/// after the other it would never be free: so this waits its turn.
+async fn remove_new_parents(
+    conn: &mut ServerConn,
+    images: &str,
+    gids: &[[u8; 16]],
+) -> Result<(), ShardError> {
+    let (guard, list) = (guard_table(images), gids.iter().map(literal));
+    let theirs = format!("gid IN ({})", list.collect::<Vec<_>>().join(", "));
+    let find = format!(
+        "SELECT HEX(mark) FROM {guard} WHERE {theirs} AND RIGHT(mark, 8) = {NEW_PARENT} LIMIT {AT_ONCE}"
+    );
+    let mut remove = async || -> Result<(), ShardError> {
+        let answer = conn.run(&find).await?;
+        let marks = answer.text_rows().map_err(|e| conn.broken(e))?;
+        for mark in marks.iter().flatten() {
+            let sql = format!("DELETE FROM {guard} WHERE mark = x'{mark}' AND {theirs}");
+            conn.run(&sql).await?;
+        }
+        Ok(())
+    };
+    match remove().await {
+        // A writer takes long, or the table is gone: what is left is for the next sweep.
+        Err(ShardError::Server { .. }) => Ok(()),
+        other => other,
+    }
 }
 
 /// Takes away marks whose transactions cannot be undone any more, and whose proxies did not see to it.

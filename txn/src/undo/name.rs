@@ -57,14 +57,33 @@ pub(super) fn trigger(table: &TableName, event: &str) -> String {
     format!("{PREFIX}{event}_{:016x}", of_table(table))
 }
 
-/// Takes away from the triggers' account what it had because of a table.
-pub(super) fn revoke(table: &TableName) -> [String; 4] {
-    let changed = quote_qualified(&table.database, &table.table);
+/// The name of a trigger with this text that serves the foreign keys of a table, on whatever table it is.
+pub(super) fn link_trigger(table: &TableName, text: &str) -> String {
+    trigger(table, &format!("link_{:016x}", number(text.bytes())))
+}
+
+/// A pattern for such names: those because of one table, or of any.
+pub(super) fn link_triggers(table: Option<&TableName>) -> String {
+    let end = table.map(|t| format!("{:016x}", of_table(t)));
+    format!("{PREFIX}link_%{}", end.unwrap_or_default())
+}
+
+/// A pattern for the names of all of undo's triggers.
+pub(super) fn all_triggers() -> String {
+    format!("{PREFIX}%")
+}
+
+/// Takes away from the triggers' account what it had on the undo table and the guard table of a table.
+pub(super) fn revoke_beside(table: &TableName) -> [String; 2] {
     let guard = guard_table(&undo_table(table));
     [
         format!("REVOKE {ON_GUARD} ON {guard} FROM {DEFINER}"),
         format!("REVOKE INSERT ON {} FROM {DEFINER}", undo_table(table)),
-        format!("REVOKE SELECT, TRIGGER ON {changed} FROM {DEFINER}"),
-        format!("REVOKE UPDATE ON {changed} FROM {DEFINER}"),
     ]
+}
+
+/// The same on the table itself.
+pub(super) fn revoke_on(table: &TableName) -> [String; 2] {
+    let changed = quote_qualified(&table.database, &table.table);
+    ["SELECT, TRIGGER", "UPDATE"].map(|what| format!("REVOKE {what} ON {changed} FROM {DEFINER}"))
 }

@@ -2,8 +2,8 @@
 //! begun by several proxies at once.
 
 use super::assigned::AROUND;
-use super::name::{PROVISIONAL, SCHEMA, guard_table, of_table, revoke, trigger, undo_table};
-use super::{Cascade, NotUndoable, Surroundings, UndoTable, needed};
+use super::name::{PROVISIONAL, SCHEMA, guard_table, of_table, revoke_beside, trigger, undo_table};
+use super::{Cascade, IsAtRest, NotUndoable, Surroundings, UndoTable, needed, related};
 use catalog::TableName;
 use shard::account::lock_name;
 use shard::{ServerConn, ShardError};
@@ -18,8 +18,6 @@ const LOCK_S: u32 = 5;
 const CHECKS_PER_S: u32 = 10;
 /// It gives way when the holder has waited so long for the table: well before that one gives up.
 const GIVE_WAY_MS: u32 = 200;
-/// What REVOKE says where there is nothing to take away: no such account, privilege, table.
-const NO_GRANT: [u16; 6] = [1133, 1141, 1146, 1147, 1269, 3162];
 const EVENTS: [&str; 3] = ["insert", "update", "delete"];
 
 /// How it ended that images of a table's rows were to be kept, or not any more.
@@ -42,9 +40,10 @@ pub async fn keep_images(
     conn: &mut ServerConn,
     table: &TableName,
     kept: Duration,
+    is_at_rest: IsAtRest<'_>,
 ) -> Result<Kept, ShardError> {
     let is_locked = lock(conn).await?;
-    keep_under_lock(conn, is_locked, table, kept).await
+    keep_under_lock(conn, is_locked, table, kept, is_at_rest).await
 }
 
 /// The same for a transaction that may have used the table already. It does not wait for another that makes
@@ -53,6 +52,7 @@ pub async fn keep_images_or_give_way(
     conn: &mut ServerConn,
     table: &TableName,
     kept: Duration,
+    is_at_rest: IsAtRest<'_>,
 ) -> Result<Kept, ShardError> {
     let name = lock_name(LOCK);
     let try_lock = format!("SELECT GET_LOCK({name}, 1 / {CHECKS_PER_S})");
@@ -69,7 +69,7 @@ pub async fn keep_images_or_give_way(
             break;
         }
     }
-    keep_under_lock(conn, is_locked, table, kept).await
+    keep_under_lock(conn, is_locked, table, kept, is_at_rest).await
 }
 
 async fn keep_under_lock(
@@ -77,11 +77,12 @@ async fn keep_under_lock(
     is_locked: bool,
     table: &TableName,
     kept: Duration,
+    is_at_rest: IsAtRest<'_>,
 ) -> Result<Kept, ShardError> {
     if !is_locked {
         return Ok(Kept::Busy("another proxy does the same".into()));
     }
-    let done = match make(conn, table).await {
+    let done = match make(conn, table, is_at_rest).await {
         Ok(Kept::Ready) => needed::note(conn, table, kept).await.map(|()| Kept::Ready),
         other => other,
     };
@@ -89,7 +90,11 @@ async fn keep_under_lock(
     or_why(done)
 }
 
-async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardError> {
+async fn make(
+    conn: &mut ServerConn,
+    table: &TableName,
+    is_at_rest: IsAtRest<'_>,
+) -> Result<Kept, ShardError> {
     let undo = match read(conn, table).await? {
         None => return Ok(Kept::Missing),
         Some(Err(why)) => return Ok(Kept::Never(why)),
@@ -102,6 +107,7 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
     // An earlier version made triggers without a guard.
     let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
     if fits && wanted.iter().all(|(name, _)| is_current(name)) {
+        related::make(conn, &undo, !isolation.is_empty(), is_at_rest).await?;
         return Ok(Kept::Ready);
     }
     if statement_based(conn).await? {
@@ -129,6 +135,7 @@ async fn make(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardErr
         }
         conn.run(&sql).await?;
     }
+    related::make(conn, &undo, !isolation.is_empty(), is_at_rest).await?;
     Ok(Kept::Ready)
 }
 
@@ -139,12 +146,16 @@ async fn statement_based(conn: &mut ServerConn) -> Result<bool, ShardError> {
     Ok(has("STATEMENT") && has("ON"))
 }
 
-/// Drops the undo table and the triggers of a table, which is about to change, if it has any.
+/// Drops the undo table and the triggers of a table, which is about to change, if it has any: also those
+/// that it has because of other tables.
 pub async fn keep_no_images(conn: &mut ServerConn, table: &TableName) -> Result<Kept, ShardError> {
     if !lock(conn).await? {
         return Ok(Kept::Busy("another proxy makes an undo table".into()));
     }
-    let done = remove(conn, table).await;
+    let done = match remove(conn, table).await {
+        Ok(None) => related::drop_from(conn, table).await.map(|()| None),
+        other => other,
+    };
     unlock(conn).await?;
     or_why(done.map(|busy| busy.map_or(Kept::Ready, Kept::Busy)))
 }
@@ -176,12 +187,9 @@ pub(super) async fn remove(
     }
     // Only now: an undo needs them.
     drop_triggers(conn, table, &AROUND).await?;
-    for sql in revoke(table) {
-        match conn.run(&sql).await {
-            Err(ShardError::Server { err, .. }) if NO_GRANT.contains(&err.code) => {}
-            other => drop(other?),
-        }
-    }
+    related::drop_because_of(conn, table).await?;
+    related::revoke_on(conn, table).await?;
+    related::revoke(conn, &revoke_beside(table)).await?;
     let guard = guard_table(&images);
     let sql = format!("DROP TABLE IF EXISTS {guard}, {images}");
     conn.run(&sql).await?;
