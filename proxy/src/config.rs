@@ -136,6 +136,9 @@ pub struct PoolConfig {
     /// Time for which a locking read with LIMIT waits for further connections, on which it looks where its
     /// first rows are; without them, every shard locks as many rows as LIMIT says.
     pub first_rows_wait_ms: u64,
+    /// LIMIT with SKIP LOCKED tries as many rows at once as it still needs. For every so many locked rows
+    /// that it has passed, the fewest that it tries are one more: that saves trips, and may lock needlessly.
+    pub skip_locked_step_rows: usize,
     /// Bytes of a file that LOAD DATA LOCAL may bring into a table with rows on several shards; its rows wait
     /// on one of them until they go to theirs.
     pub load_bytes_max: u64,
@@ -211,6 +214,7 @@ impl Default for PoolConfig {
             gather_timeout_ms: 600_000,
             gather_keys_max: 10_000,
             first_rows_wait_ms: 1_000,
+            skip_locked_step_rows: 64,
             load_bytes_max: 4 << 30,
             connect_timeout_ms: 3_000,
             kill_timeout_ms: 3_000,

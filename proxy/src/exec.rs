@@ -12,6 +12,7 @@ pub(crate) mod cursor;
 mod default_shard_only;
 mod forward;
 pub(crate) mod gather;
+mod in_place;
 mod insert;
 mod isolation;
 pub(crate) mod kill;

@@ -11,6 +11,7 @@ pub mod filter;
 mod forward;
 pub mod gather;
 pub mod insert;
+pub mod key_literals;
 pub mod merge;
 mod never;
 pub mod partitions;

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// Rows of each table; their ids are 10, 20, ...
 const ROWS: u32 = 200;
 
-async fn fill(c: &mut Conn) {
+pub async fn fill(c: &mut Conn) {
     let rows: Vec<_> = (1..=ROWS).map(|n| format!("({n}0, {n}0, 0)")).collect();
     for table in ["t", "u"] {
         let make = format!(
@@ -20,14 +20,14 @@ async fn fill(c: &mut Conn) {
     }
 }
 
-async fn session(port: u16, database: &str) -> Conn {
+pub async fn session(port: u16, database: &str) -> Conn {
     let mut c = connect(port).await;
     run(&mut c, &[&format!("USE {database}")]).await;
     c
 }
 
 /// The rows of `t` and of `u` that others have locked.
-async fn locked(c: &mut Conn) -> [Vec<u32>; 2] {
+pub async fn locked(c: &mut Conn) -> [Vec<u32>; 2] {
     let mut out = [Vec::new(), Vec::new()];
     for (table, out) in ["t", "u"].into_iter().zip(&mut out) {
         let sql = format!("SELECT id FROM {table} FORCE INDEX (PRIMARY) FOR UPDATE SKIP LOCKED");
@@ -38,7 +38,7 @@ async fn locked(c: &mut Conn) -> [Vec<u32>; 2] {
 }
 
 /// Two sessions of the proxy and two of a plain server, with the same rows.
-async fn both() -> [(Conn, Conn); 2] {
+pub async fn both() -> [(Conn, Conn); 2] {
     let (mut ours, db) = database().await;
     let mut theirs = connect(plain().shard_port).await;
     run(&mut theirs, &[&format!("CREATE DATABASE {db}; USE {db}")]).await;
@@ -50,32 +50,110 @@ async fn both() -> [(Conn, Conn); 2] {
     ]
 }
 
-/// The answer of a statement, and what it has locked.
-async fn effect(
-    (c, other): &mut (Conn, Conn),
-    level: &str,
-    sql: &str,
-) -> (Vec<u32>, [Vec<u32>; 2]) {
+/// The answer of a statement in a transaction that stays open, and what it has locked.
+async fn begin((c, other): &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
     let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
     run(c, &[&level, "BEGIN"]).await;
-    let rows = match sql.contains('?') {
-        true => c.exec(sql, (500, 3)).await,
-        false => c.query(sql).await,
+    let rows = match sql.matches('?').count() {
+        0 => c.query(sql).await,
+        1 => c.exec(sql, (500,)).await,
+        _ => c.exec(sql, (500, 3)).await,
     };
     let rows = rows.unwrap_or_else(|e| panic!("{sql}: {e}"));
-    let locked = locked(other).await;
+    (rows, locked(other).await)
+}
+
+/// The answer of a statement, and what it has locked.
+async fn effect(pair: &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
+    let effect = begin(pair, level, sql).await;
+    run(&mut pair.0, &["ROLLBACK"]).await;
+    effect
+}
+
+/// The answer of a statement, the rows that it has locked, and which new rows near the ends of `t` must wait.
+async fn effect_on_gaps(pair: &mut (Conn, Conn), level: &str, sql: &str) -> [Vec<u32>; 3] {
+    let (rows, [locked, _]) = begin(pair, level, sql).await;
+    let (c, other) = pair;
+    let mut waiting = Vec::new();
+    run(other, &["SET innodb_lock_wait_timeout = 0"]).await;
+    for id in (1..130)
+        .chain(480..560)
+        .chain(1900..2020)
+        .filter(|id| id % 10 == 3 || id % 10 == 6)
+    {
+        run(other, &["BEGIN"]).await;
+        match other
+            .query_drop(format!("INSERT INTO t VALUES ({id}, {id}, 0)"))
+            .await
+        {
+            Err(mysql_async::Error::Server(e)) if e.code == 1205 => waiting.push(id),
+            inserted => inserted.unwrap(),
+        }
+        run(other, &["ROLLBACK"]).await;
+    }
     run(c, &["ROLLBACK"]).await;
-    (rows, locked)
+    [rows, locked, waiting]
+}
+
+/// The same answer and the same locked rows, and no new row comes in that one server keeps out.
+async fn assert_locks_alike([ours, theirs]: &mut [(Conn, Conn); 2], sql: &str) {
+    for level in ["READ COMMITTED", "REPEATABLE READ"] {
+        let [rows, locked, waiting] = effect_on_gaps(ours, level, sql).await;
+        let [expected, needed, kept_out] = effect_on_gaps(theirs, level, sql).await;
+        assert_eq!((rows, locked), (expected, needed), "{level}: {sql}");
+        // A shard's gaps are wider: it has fewer rows.
+        let is_kept_out = kept_out.iter().all(|id| waiting.contains(id));
+        assert!(is_kept_out, "{level}: {sql}: {waiting:?}, {kept_out:?}");
+        assert_eq!(waiting.is_empty(), kept_out.is_empty(), "{level}: {sql}");
+    }
+}
+
+#[tokio::test]
+async fn gaps_are_locked_without_the_rows_behind_them() {
+    let mut both = both().await;
+    for sql in [
+        "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE",
+        "SELECT id FROM t x ORDER BY x.id LIMIT 7 FOR UPDATE",
+        "SELECT id FROM t ORDER BY id DESC LIMIT 1 FOR UPDATE",
+        "SELECT id FROM t ORDER BY id DESC LIMIT 8 LOCK IN SHARE MODE",
+        "SELECT id FROM t ORDER BY v LIMIT 4, 5 FOR UPDATE NOWAIT",
+        "SELECT id FROM t ORDER BY v DESC LIMIT 2 FOR UPDATE",
+        "SELECT id FROM t WHERE id > ? ORDER BY id LIMIT ?, 9 FOR UPDATE",
+    ] {
+        assert_locks_alike(&mut both, sql).await;
+    }
+}
+
+#[tokio::test]
+async fn changes_and_copies_with_limit_lock_the_first_rows_of_all_shards() {
+    let mut both = both().await;
+    for sql in [
+        "DELETE FROM t ORDER BY id LIMIT 1",
+        "DELETE FROM t ORDER BY id DESC LIMIT 6 RETURNING id",
+        "UPDATE t SET done = 1 ORDER BY id LIMIT 5",
+        "UPDATE t SET done = 1 WHERE id > ? ORDER BY id LIMIT 12",
+        "SELECT t.id FROM t LEFT JOIN u ON u.id = t.v ORDER BY t.id LIMIT 4 FOR UPDATE",
+    ] {
+        assert_locks_alike(&mut both, sql).await;
+    }
+    let [ours, theirs] = &mut both;
+    for sql in [
+        "DELETE FROM t LIMIT 7 RETURNING id",
+        "DELETE FROM t WHERE v < 100 ORDER BY v LIMIT 3 RETURNING id",
+        "DELETE FROM t WHERE done = 0 ORDER BY id LIMIT 4 RETURNING id",
+    ] {
+        let level = "READ COMMITTED";
+        let expected = effect(theirs, level, sql).await;
+        assert_eq!(effect(ours, level, sql).await, expected, "{sql}");
+    }
 }
 
 #[tokio::test]
 async fn limit_locks_the_first_rows_of_all_shards() {
     let [mut ours, mut theirs] = both().await;
     for sql in [
-        "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE",
-        "SELECT id FROM t ORDER BY id DESC LIMIT 8 LOCK IN SHARE MODE",
-        "SELECT id FROM t ORDER BY v LIMIT 4, 5 FOR UPDATE NOWAIT",
-        "SELECT id FROM t WHERE id > ? ORDER BY id LIMIT ? FOR UPDATE",
+        "SELECT id FROM t WHERE done = 0 ORDER BY id LIMIT 3 FOR UPDATE",
+        "SELECT id FROM t WHERE v > ? ORDER BY v LIMIT ? FOR UPDATE",
         "SELECT id FROM t WHERE done = 0 LIMIT 6 FOR UPDATE",
     ] {
         let level = "READ COMMITTED";
@@ -186,4 +264,30 @@ async fn each_clause_locks_the_tables_of_its_own_select() {
     }
     let twice = "SELECT id FROM t WHERE v = (SELECT MAX(v) FROM t) FOR UPDATE";
     assert_eq!(error_of(&mut ours.0, twice).await.0, 1235);
+}
+
+#[tokio::test]
+async fn a_row_that_comes_in_front_between_look_and_lock_is_seen() {
+    let (mut c, db) = database().await;
+    fill(&mut c).await;
+    let mut other = session(shared().port, &db).await;
+    for sql in [
+        "SELECT id FROM t ORDER BY id LIMIT 4 FOR UPDATE",
+        "SELECT id FROM t ORDER BY v LIMIT 4 FOR UPDATE",
+        "DELETE FROM t ORDER BY id LIMIT 4 RETURNING id",
+    ] {
+        // The look does not see these rows, on whichever shard they are; the lock waits for them.
+        for id in [10, 20, 30, 40] {
+            let delete = format!("DELETE FROM t WHERE id = {id}");
+            run(&mut other, &["BEGIN", &delete]).await;
+            run(&mut c, &["BEGIN"]).await;
+            let meanwhile = async {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                run(&mut other, &["ROLLBACK"]).await;
+            };
+            let (rows, ()) = tokio::join!(c.query::<u32, _>(sql), meanwhile);
+            assert_eq!(rows.unwrap(), [10, 20, 30, 40], "{id}: {sql}");
+            run(&mut c, &["ROLLBACK"]).await;
+        }
+    }
 }

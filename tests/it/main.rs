@@ -38,6 +38,7 @@ mod ids;
 mod import;
 mod interrupted;
 mod isolation;
+mod job_queue;
 mod joining;
 mod key_values;
 mod locked_rows;

@@ -8,6 +8,7 @@ pub(super) mod answer;
 mod constants;
 pub(crate) mod definition;
 pub(super) mod fill;
+pub(super) mod first_locked;
 mod in_order;
 pub(super) mod on_session;
 mod reduce;
@@ -59,6 +60,7 @@ async fn copy_rows(
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<usize, Stop> {
+    let route = &*first_locked::narrowed(s, (route, None), run).await?;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = fill::all(
         worker,

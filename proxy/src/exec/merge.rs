@@ -3,31 +3,36 @@
 //! Nothing is sent to the client before the columns of all shards are known; what turns out not to be
 //! comparable exactly runs on copies instead.
 
+mod claims;
 pub(super) mod decimal;
 mod first_locked;
 mod fit;
+mod gaps;
 mod group;
+mod look;
 mod request;
 mod rows;
+mod send;
 mod skip_locked;
 mod sort;
 mod stop;
 mod value;
 
 use self::first_locked::Portions;
-use self::request::{ROW_BYTES_MAX, request};
-use self::rows::{End, Merge};
+use self::request::request;
+use self::rows::{End, Merge, Taken};
+use self::send::{failed, send};
 use super::streams::{ServerConns, Streams};
-use super::{Run, leased, write};
+use super::{Run, leased};
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{Outcome, Session, Stop};
 use crate::worker::lock_waits;
 use catalog::ShardId;
-use errors::TransactionError;
-use router::plan::merge::MergeRoute;
-use shard::{RowStream, ServerConn, StreamEnd};
+use router::plan::key_literals::NAMED_ROWS_MAX;
+use router::plan::merge::{ColumnAt, MergeRoute};
+use shard::{ServerConn, StreamEnd};
 use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::rows::RowsEnd;
 
@@ -59,33 +64,91 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         // What is sorted by a part of it is not merged.
         return Ok(Merged::NotThisTime);
     }
-    if route.first_locked.is_some()
-        && let Some(portions) = Box::pin(first_locked::portions(s, route, run)).await?
-    {
-        match Box::pin(attempt(s, route, Some(&portions), run)).await? {
-            Merged::NotThisTime => s.branches.release_idle(),
-            merged => return Ok(merged),
+    if route.first_locked.is_some() {
+        for portions in Box::pin(portions(s, route, run)).await? {
+            match Box::pin(attempt(s, route, Some(&portions), run)).await?.0 {
+                Merged::NotThisTime => s.branches.release_idle(),
+                merged => return Ok(merged),
+            }
         }
     }
-    attempt(s, route, None, run).await
+    Ok(attempt(s, route, None, run).await?.0)
+}
+
+/// Locks the rows of a read with LIMIT, and sends the client nothing. Gives the shard of each and the literals
+/// in its first column; `None` if each shard has to lock its first rows.
+pub(super) async fn lock_first_rows(
+    s: &mut Session,
+    route: &MergeRoute,
+    may_tie: bool,
+    run: Run<'_>,
+) -> Result<Option<Vec<(ShardId, String)>>, Stop> {
+    let first = route.first_locked.as_ref();
+    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && !route.keys.is_empty()) else {
+        return Ok(None);
+    };
+    // Which of the rows that tie come first, a server with all of them says.
+    let is_cut = s.client.settings.all.get("max_sort_length").is_some();
+    if is_cut || may_tie && first_locked::ends_in_tie(s, (route, first), run).await? {
+        return Ok(None);
+    }
+    let route = MergeRoute {
+        literals: Some(ColumnAt::Visible(0)),
+        offset: first.rows,
+        limit: Some(0),
+        ..route.clone()
+    };
+    for portions in portions(s, &route, run).await? {
+        let mark = s.io.mark();
+        let tried = attempt(s, &route, Some(&portions), run).await;
+        s.io.rewind(mark);
+        if let (Merged::Done(_), taken) = tried? {
+            let rows = taken.streams.iter().zip(taken.literals);
+            return Ok(rows
+                .map(|(n, key)| Some((route.shards[*n], key?)))
+                .collect());
+        }
+    }
+    Ok(None)
+}
+
+/// What to try before every shard locks as many rows as LIMIT says.
+async fn portions(
+    s: &mut Session,
+    route: &MergeRoute,
+    run: Run<'_>,
+) -> Result<Vec<Portions>, Stop> {
+    // Other connections would wait for the session's own locks on tables.
+    let has_tables = s.branches.locked().next().is_some();
+    match route.first_locked.as_ref().filter(|_| !has_tables) {
+        Some(first) if !run.plan.traits.skips_locked => {
+            first_locked::portions(s, (route, first), run).await
+        }
+        Some(first) if first_locked::keeps_locks(s) => Ok(Vec::from_iter(
+            claims::portions(s, (route, first), run).await?,
+        )),
+        _ => Ok(Vec::new()),
+    }
 }
 
 /// With `portions`, shards are asked for fewer rows than the answer may need.
 async fn attempt(
     s: &mut Session,
     route: &MergeRoute,
-    portions: Option<&Portions<'_>>,
+    portions: Option<&Portions>,
     run: Run<'_>,
-) -> Result<Merged, Stop> {
+) -> Result<(Merged, Taken), Stop> {
     leased::acquire_all(s, &route.shards, run.plan.traits).await?;
-    let releases = skip_locked::prepare(s, route, run.plan.traits)?;
-    let mut streams = send(s, route, portions, run).await?;
+    let releases = portions.is_none() && skip_locked::prepare(s, route, run.plan.traits)?;
+    let for_all = request(s, &route.text, route, run);
+    let request_of = |n| (n, portions.map_or(&for_all, |p| &p.requests[n]));
+    let mut streams = send(s, route, (0..route.shards.len()).map(request_of), run).await?;
     let watch = s.watch_lock_waits();
     let (status, mark) = (s.status() | run.more, s.io.mark());
     let client = (&*s.worker, &mut s.io, &*s.client.info);
     let counts_all = run.plan.traits.calc_found_rows;
     let mut merge = Merge::of(client, &mut s.branches, &mut streams, status, counts_all);
-    merge.held_back = portions.map(Portions::proving_limits);
+    merge.held_back = portions.map(|p| &p.limits[..]);
     let merged = merge.run(route, run.format()).await;
     let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
     let (found_rows, taken) = (merge.found_rows(), merge.taken);
@@ -97,15 +160,16 @@ async fn attempt(
             Err(End::Ambiguous)
         }
         (Ok(writer), Some(p)) if stopped.is_ok() => {
-            let proven = Box::pin(first_locked::prove(s, (route, p), &taken, run)).await;
-            proven.map(|()| writer)
+            let is_proven = Box::pin(first_locked::is_proven(s, (route, p), &taken, run)).await;
+            let is_proven = is_proven.inspect_err(|_| s.io.rewind(mark))?;
+            is_proven.then_some(writer).ok_or(End::Unproven)
         }
         (merged, _) => merged,
     };
     if portions.is_some() && merged.is_err() || matches!(merged, Err(End::Ambiguous)) {
         s.io.rewind(mark);
     }
-    match merged {
+    let merged = match merged {
         Err(End::Ambiguous | End::Unproven) => stopped.map(|()| Merged::NotThisTime),
         Ok(writer) => {
             stopped?;
@@ -127,49 +191,9 @@ async fn attempt(
             s.io.rewind(mark);
             Ok(Merged::Unfit)
         }
-        Err(End::Stop(_)) if gave_way => {
-            // A server ended a statement only; on the other shards nothing must stay.
-            s.branches.rollback_all().await;
-            Err(TransactionError::Deadlock.into())
-        }
-        Err(End::Stop(stop)) => {
-            // Where a connection was lost, the transaction was too, and the client learns that.
-            stopped?;
-            s.check_after_error(&route.shards).await;
-            Err(stop)
-        }
-    }
-}
-
-/// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
-/// connections.
-async fn send(
-    s: &mut Session,
-    route: &MergeRoute,
-    portions: Option<&Portions<'_>>,
-    run: Run<'_>,
-) -> Result<Streams, Stop> {
-    let for_all = request(s, &route.text, route, run);
-    let traits = run.plan.traits;
-    let time = write::common_time(s).filter(|_| traits.clock);
-    let mut streams = Streams::default();
-    for (n, &shard) in route.shards.iter().enumerate() {
-        let own = portions.map(|p| request(s, &p.first.locking(p.limits[n]), route, run));
-        let request = own.as_ref().unwrap_or(&for_all);
-        let queued = leased::send(s, shard, request, (traits, time.as_deref())).await?;
-        if let Err(err) = queued {
-            // Those before it knew the statement, and answer.
-            stop::stop(s, &mut streams).await?;
-            s.check_after_error(&route.shards).await;
-            return Err(Stop::Server(err));
-        }
-        let conn = s.branches.held(shard)?.conn()?;
-        if let Err(e) = conn.flush().await {
-            return Err(s.branches.abort(e).await);
-        }
-        streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));
-    }
-    Ok(streams)
+        Err(End::Stop(stop)) => Err(failed(s, route, (stop, stopped), gave_way).await),
+    };
+    Ok((merged?, taken))
 }
 
 /// What the session learns from the ends of the answers.

@@ -7,18 +7,15 @@ use super::gather::select::start;
 use super::gather::source::Sources;
 use super::isolation::isolation_level;
 use super::streams::ServerConns;
-use super::{Run, plan, snapshot, write};
-use crate::session::statements::ClientStatement;
+use super::{Run, in_place, snapshot, write};
 use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
+use router::Forward;
 use router::args::ParamRef;
 use router::plan::merge::{ResolveRoute, SubqueryRoute};
-use router::{Forward, Plan};
 use shard::{RowStream, StreamEnd};
-use sql::Lexed;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
-use wire::command::execute::ParamList;
 use wire::resultset::RowFormat;
 
 /// Has `forward` run the statement with the values of its subqueries. `None` if they cannot be written as
@@ -40,7 +37,7 @@ pub(super) async fn run(
         Err(stop) => return Some(Err(stop)),
     };
     let done = match text(s, route, run).await {
-        Ok(Some(text)) => instead(s, (&text, &route.params), run, forward).await,
+        Ok(Some(text)) => in_place::run(s, (&text, &route.params), run, forward).await,
         Ok(None) => None,
         Err(stop) => {
             s.check_after_error(&route.shards).await;
@@ -169,47 +166,4 @@ async fn ask(
         }
     }
     failed.map_or(Ok(found), Err)
-}
-
-/// Runs a text that has some of the client's parameters. It reads no more than the client's, which was
-/// admitted, and is planned by the same catalog.
-async fn instead(
-    s: &mut Session,
-    (text, params): (&[u8], &[u16]),
-    run: Run<'_>,
-    forward: impl AsyncFnOnce(&mut Session, &Forward, Run<'_>) -> Done,
-) -> Option<Done> {
-    let mut lexed = Lexed::default();
-    lexed
-        .read(text, s.client.settings.mode, s.worker.flavor.get())
-        .ok()?;
-    let plan = plan(&s.worker, &s.client, run.catalog, text, &mut lexed);
-    let Plan::Forward(f) = &plan.plan else {
-        return None;
-    };
-    let (mut list, mut long) = (ParamList::default(), Vec::new());
-    let statement = run.bound.map(|bound| {
-        params
-            .iter()
-            .for_each(|n| bound.copy_param(*n, &mut list, &mut long));
-        let known = (run.catalog.epoch, plan.clone());
-        let mut statement = ClientStatement::in_place_of(bound.statement, text, &lexed, known);
-        statement.params = params.len();
-        statement
-    });
-    let (nulls, types, values) = list.into_parts();
-    let bound = match run.bound.zip(statement.as_ref()) {
-        Some((all, statement)) => {
-            Some(all.some_of(statement, params, (&nulls, types, &values, long))?)
-        }
-        None => None,
-    };
-    let from_here = Run {
-        text,
-        lexed: &lexed,
-        bound: bound.as_ref(),
-        plan: &plan,
-        ..run
-    };
-    Some(forward(s, f, from_here).await)
 }

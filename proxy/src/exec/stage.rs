@@ -18,9 +18,9 @@ use self::changing::{Changing, Reported};
 use super::all_or_nothing::all_or_nothing;
 use super::gather::answer::answer_by;
 use super::gather::fill::{self, create_of, target_of};
-use super::gather::request;
 use super::gather::scratch::{Scratch, copying, quoted};
 use super::gather::source::Sources;
+use super::gather::{first_locked, request};
 use super::relay::{Part, RelayOptions, relay};
 use super::{Run, leased};
 use crate::session::diagnostics::{self, Diagnostics};
@@ -193,8 +193,9 @@ async fn stand_ins(
     route: &StageRoute,
     run: Run<'_>,
 ) -> Result<(usize, Vec<Changing>), Stop> {
+    let staged = &route.staged;
+    let copies = &*first_locked::narrowed(s, (&route.copies, Some(staged)), run).await?;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let (copies, staged) = (&route.copies, &route.staged);
     let work = async {
         let filling = fill::all(
             worker,

@@ -68,7 +68,8 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     check_size(text, tokens)?;
     let mut out = Vec::with_capacity(tokens.len() + 1);
     let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
-    for (i, t) in tokens.iter().enumerate() {
+    for i in parser_order(text, tokens) {
+        let t = &tokens[i];
         if is_modifier(text, tokens, i) || stars.contains(&i) {
             continue;
         }
@@ -103,6 +104,25 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
         ast: Box::new(ast),
         doubt: doubt(text, tokens, mode),
     })
+}
+
+/// The places of the tokens: the parser wants the RETURNING of a DELETE in front of ORDER BY and LIMIT.
+fn parser_order(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = usize> {
+    let is_clause = |i: usize, word: &[u8]| {
+        is_word(text, tokens, i, word) && tokens[i - 1].kind != TokenKind::Op(Op::Dot)
+    };
+    let moved = || {
+        let order =
+            top_level(tokens).find(|i| is_clause(*i, b"ORDER") || is_clause(*i, b"LIMIT"))?;
+        let returning = top_level(tokens).find(|i| *i > order && is_clause(*i, b"RETURNING"))?;
+        let end =
+            (returning..tokens.len()).find(|i| tokens[*i].kind == TokenKind::Op(Op::Semicolon));
+        Some((order, returning, end.unwrap_or(tokens.len())))
+    };
+    let moved = is_word(text, tokens, 0, b"DELETE").then(moved).flatten();
+    let (order, returning, end) = moved.unwrap_or_default();
+    let tail = (returning..end).chain(order..returning);
+    (0..order).chain(tail).chain(end..tokens.len())
 }
 
 /// Words behind SELECT that say how a server is to work, not what the rows are.

@@ -2,6 +2,7 @@
 
 pub mod as_bytes;
 pub mod fetch;
+pub mod first_locked;
 pub mod key_set;
 mod locking;
 pub mod opened_once;

@@ -8,6 +8,7 @@ mod find;
 mod first_locked;
 mod group;
 mod having;
+mod locked_table;
 mod partial;
 mod resolved;
 mod route;
@@ -21,6 +22,7 @@ use crate::plan::Read;
 use sql::TokenRange;
 
 pub use first_locked::FirstLocked;
+pub use locked_table::{LockedTable, SortedColumn};
 pub use partial::part::PartRoute;
 pub use partial::{Partial, PartialRoute};
 pub use resolved::{ResolveRoute, Subqueries, SubqueryRoute};
@@ -49,6 +51,8 @@ pub struct Merge {
     equal: Vec<(u32, u32)>,
     /// It locks, and may look first where its rows are.
     looks_first: bool,
+    /// Its clauses, if it does and reads one table.
+    locked: Option<Box<locked_table::LockedClauses>>,
 }
 
 /// A column that is added to what is selected.
@@ -229,9 +233,14 @@ impl Read<'_> {
             true => find()?.whole_groups().or(merge)?.counting_all(),
             false => merge.or_else(|| find()?.whole_groups()),
         };
+        let (merge, can_look) = (merge?, self.can_look_first(a));
+        let locked = can_look.then(|| self.locked_clauses(a)).flatten();
+        // Which rows others have locked, a look does not show: they must be tried, or any rows do.
+        let can_skip = locked.is_some() || merge.keys.is_empty();
         Some(Merge {
-            looks_first: self.can_look_first(a),
-            ..merge?
+            looks_first: can_look && (can_skip || !traits.skips_locked),
+            locked: locked.map(Box::new),
+            ..merge
         })
     }
 }

@@ -161,15 +161,15 @@ async fn copies(
         sources.compute(read.copied.table.has_computed_columns);
         let (columns, order) = scratch.columns_of(name);
         // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
-        let select = [
-            &read.select(columns, &order)[..],
-            b" ",
-            lock_of(read.copied, staged),
-        ]
-        .concat();
+        let with_lock =
+            |select: Vec<u8>| [&select[..], b" ", lock_of(read.copied, staged)].concat();
+        let select = with_lock(read.select(columns, &order));
+        let own = read.selects_of_locked(columns, &order);
+        let own = Vec::from_iter(own.map(|(shard, select)| (shard, with_lock(select))));
         let query = Selected {
             shards: &read.shards,
             select: &select,
+            own: &own,
             params: read.params(),
             order: &order,
             time: None,
@@ -213,7 +213,7 @@ async fn stand_ins(
 }
 
 /// How a server locks the rows of a table: as the query says, or on its way to a change.
-fn lock_of<'c>(copied: &'c Copied, staged: Option<&Staged>) -> &'c [u8] {
+pub(super) fn lock_of<'c>(copied: &'c Copied, staged: Option<&Staged>) -> &'c [u8] {
     match staged {
         None => &copied.lock,
         Some(s) if s.changes(&copied.table.name) && s.effect == StagedEffect::Changed => {
@@ -303,6 +303,7 @@ pub(in crate::exec) async fn aggregates(
                 order: &[],
                 shards: &part.shards,
                 select: &part.select,
+                own: &[],
                 params: &part.params,
                 time,
             };
@@ -342,7 +343,9 @@ async fn from_shards(
             if let Some(time) = query.time {
                 conn.plan_clock(time);
             }
-            let stream = start(conn, query.select, (query.params, bound)).await?;
+            let own = query.own.iter().find(|(of, _)| *of == shard);
+            let select = own.map_or(query.select, |(_, select)| select);
+            let stream = start(conn, select, (query.params, bound)).await?;
             streams.add(shard, stream);
         }
         copy(sources, (&mut streams, query.order), scratch, batch, budget).await

@@ -10,6 +10,8 @@ use wire::command::execute::ParamList;
 pub(in crate::exec) struct Selected<'q> {
     pub shards: &'q [ShardId],
     pub select: &'q [u8],
+    /// What some shards are asked instead, with the same parameters.
+    pub own: &'q [(ShardId, Vec<u8>)],
     pub params: &'q [u16],
     /// Places of the columns that each shard sorts by, and that rows are merged by; none for any order.
     pub order: &'q [usize],

@@ -1,184 +1,153 @@
 //! A locking read with LIMIT locks the rows of its answer, not as many on every shard.
 //!
-//! A look without locks says how many rows each shard has in the answer. It runs beside the session's
-//! transaction, whose snapshot it would fix. Rows may change before they are locked, so the answer is held
-//! back until it is known to be right; otherwise every shard locks LIMIT rows after all.
+//! A look without locks says how many rows each shard has in the answer. Rows may change before they are
+//! locked, so the answer is held back until it is known to be right; otherwise every shard locks LIMIT rows
+//! after all.
 //!
 //! - Where gaps are locked (REPEATABLE READ, SERIALIZABLE), no new row may come in front of the answer's last
-//!   one, on any shard. InnoDB locks a gap with the row behind it, so the other shards lock one row more.
-//!   That row also proves that its shard has no further ones for the answer.
+//!   one, on any shard. A shard locks these gaps backwards from that row's value (`gaps.rs`), or else with
+//!   its next row. Either proves that it has no further rows for the answer.
 //! - Elsewhere the rows alone are locked, and two more looks must find them to be the first: one that sees
 //!   what open transactions have added, and one that sees what they have taken away.
 
-use super::request::{ROW_BYTES_MAX, request};
-use super::rows::{End, Merge, Taken};
+use super::gaps::Gaps;
+use super::look::{self, COMMITTED, UNCOMMITTED, look};
+use super::request::request;
+use super::rows::Taken;
 use crate::exec::Run;
-use crate::exec::isolation::{isolation_level, isolation_variable};
-use crate::exec::streams::{ServerConns, Streams};
-use crate::session::waiting::unless_ended;
+use crate::exec::isolation::isolation_level;
+use crate::exec::request::Request;
 use crate::session::{Session, Stop};
-use catalog::ShardId;
-use errors::AvailabilityError;
 use router::plan::merge::{FirstLocked, MergeRoute};
-use shard::{Lease, RowStream, ServerConn, Settings, ShardError};
-use std::rc::Rc;
-use std::time::Duration;
-
-const COMMITTED: &str = "'READ-COMMITTED'";
-const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
 
 /// What each shard is asked for.
-pub(super) struct Portions<'r> {
-    pub first: &'r FirstLocked,
-    /// Its LIMIT, in the order of the route's shards.
+pub(super) struct Portions {
+    /// In the order of the route's shards.
+    pub requests: Vec<Request>,
+    /// How many rows of each shard the merge must not go beyond; none where something else is the proof.
     pub limits: Vec<u64>,
-    /// Each shard has a row in it that is the answer's last or comes behind that.
-    locks_gaps: bool,
+    pub proof: Proof,
 }
 
-impl Portions<'_> {
-    /// The limits that the merge must not go beyond; none where looks prove the answer.
-    pub(super) fn proving_limits(&self) -> &[u64] {
-        if self.locks_gaps { &self.limits } else { &[] }
+/// What shows that the locked rows are the first.
+pub(super) enum Proof {
+    /// Nothing but the limits.
+    Limits,
+    /// Reads without locks of this text.
+    Looks(Vec<u8>),
+    /// Locks on the gaps behind them.
+    Gaps(Box<Gaps>),
+}
+
+impl Portions {
+    /// Each shard locks so many of its first rows.
+    pub(super) fn of_first(
+        s: &Session,
+        (route, first): (&MergeRoute, &FirstLocked),
+        rows: &[u64],
+        run: Run<'_>,
+    ) -> Self {
+        let ask = |rows: &u64| request(s, &first.locking(*rows), route, run);
+        Self {
+            requests: rows.iter().map(ask).collect(),
+            limits: Vec::new(),
+            proof: Proof::Limits,
+        }
     }
 }
 
-/// Looks where the rows are; `None` if every shard is to be asked for all.
-pub(super) async fn portions<'r>(
+/// Looks where the rows are; gives what to try before every shard is asked for all, the fewest locks first.
+pub(super) async fn portions(
     s: &mut Session,
-    route: &'r MergeRoute,
+    (route, first): (&MergeRoute, &FirstLocked),
     run: Run<'_>,
-) -> Result<Option<Portions<'r>>, Stop> {
-    // Other connections would wait for the session's own locks on tables.
-    let has_tables = s.branches.locked().next().is_some();
-    let Some(first) = route.first_locked.as_ref().filter(|_| !has_tables) else {
-        return Ok(None);
-    };
+) -> Result<Vec<Portions>, Stop> {
     let locks_gaps = locks_gaps(s);
+    let table = first.table.as_deref().filter(|_| keeps_locks(s));
     // The session's own changes count; without gaps, it must wait for rows that others are taking away.
-    let level = if locks_gaps { UNCOMMITTED } else { COMMITTED };
-    let taken = look(s, (route, first), level, run).await?;
+    let taken = match (locks_gaps, table) {
+        (true, Some(table)) => look::with_literals(s, (route, table), first.rows, run).await?,
+        (true, None) => look(s, (route, &first.looking()), UNCOMMITTED, run).await?,
+        (false, _) => look(s, (route, &first.looking()), COMMITTED, run).await?,
+    };
     // With fewer, all rows are in the answer.
     let Some(taken) = taken.filter(|t| t.keys.len() as u64 == first.rows) else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
+    let of = |rows: &[u64]| Portions::of_first(s, (route, first), rows, run);
+    if !locks_gaps {
+        let proof = Proof::Looks(first.looking());
+        return Ok(vec![Portions {
+            proof,
+            ..of(&taken.counts)
+        }]);
+    }
     let counts = taken.counts.iter().enumerate();
-    let limits = counts.map(|(n, rows)| rows + u64::from(locks_gaps && n != taken.last));
-    Ok(Some(Portions {
-        first,
-        limits: limits.collect(),
-        locks_gaps,
+    let limits = Vec::from_iter(counts.map(|(n, rows)| rows + u64::from(n != taken.last)));
+    let with_next_rows = Portions {
+        limits: limits.clone(),
+        ..of(&limits)
+    };
+    let backwards = table.and_then(|table| Gaps::of(table, taken, run));
+    let backwards = backwards.map(|gaps| {
+        let (mut rows, mut limits) = (limits.clone(), limits);
+        for n in gaps.shards() {
+            (rows[n], limits[n]) = (rows[n] - 1, u64::MAX);
+        }
+        let proof = Proof::Gaps(Box::new(gaps));
+        Portions {
+            limits,
+            proof,
+            ..of(&rows)
+        }
+    });
+    Ok(backwards.into_iter().chain([with_next_rows]).collect())
+}
+
+/// True if no shard has a row in front of those that are locked now.
+pub(super) async fn is_proven(
+    s: &mut Session,
+    (route, portions): (&MergeRoute, &Portions),
+    locked: &Taken,
+    run: Run<'_>,
+) -> Result<bool, Stop> {
+    match &portions.proof {
+        Proof::Limits => Ok(true),
+        Proof::Gaps(gaps) => gaps.lock(s, route, locked, run).await,
+        Proof::Looks(text) => {
+            for level in [UNCOMMITTED, COMMITTED] {
+                let seen = look(s, (route, text), level, run).await?;
+                if seen.is_none_or(|seen| seen.keys != locked.keys) {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+    }
+}
+
+/// True if a row that is left out may tie with the last one.
+pub(super) async fn ends_in_tie(
+    s: &mut Session,
+    (route, first): (&MergeRoute, &FirstLocked),
+    run: Run<'_>,
+) -> Result<bool, Stop> {
+    let seen = look(s, (route, &first.looking()), UNCOMMITTED, run).await?;
+    Ok(seen.is_none_or(|seen| {
+        seen.next
+            .iter()
+            .flatten()
+            .any(|keys| Some(keys) == seen.keys.last())
     }))
 }
 
-/// Makes sure that no shard has a row in front of those that are locked now.
-pub(super) async fn prove(
-    s: &mut Session,
-    (route, portions): (&MergeRoute, &Portions<'_>),
-    locked: &Taken,
-    run: Run<'_>,
-) -> Result<(), End> {
-    if portions.locks_gaps {
-        return Ok(());
-    }
-    for level in [UNCOMMITTED, COMMITTED] {
-        let seen = look(s, (route, portions.first), level, run).await?;
-        if seen.is_none_or(|seen| seen.keys != locked.keys) {
-            return Err(End::Unproven);
-        }
-    }
-    Ok(())
+/// True if locks outlive the statement that a shard is sent.
+pub(super) fn keeps_locks(s: &Session) -> bool {
+    s.branches.in_transaction() || !s.client.settings.autocommit
 }
 
 /// True unless the session has asked for READ COMMITTED or READ UNCOMMITTED.
 fn locks_gaps(s: &Session) -> bool {
     let level = isolation_level(s);
     !level.is_some_and(|level| level.to_ascii_uppercase().contains("COMMITTED"))
-}
-
-/// The rows that the statement would give under an isolation level; `None` if that is not known.
-async fn look(
-    s: &mut Session,
-    (route, first): (&MergeRoute, &FirstLocked),
-    level: &str,
-    run: Run<'_>,
-) -> Result<Option<Taken>, Stop> {
-    let mut settings = (*s.client.settings.plain).clone();
-    settings.set("autocommit", "DEFAULT");
-    settings.set(isolation_variable(s), level);
-    // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
-    settings.set("lock_wait_timeout", "1");
-    let settings = s.worker.intern(settings);
-    // Those who have the connections may all wait for one more.
-    let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
-    let leased = tokio::time::timeout(wait, Beside::of(s, &route.shards, &settings));
-    let Ok(Ok(mut beside)) = unless_ended(&s.worker, &s.io, &s.client.info, leased).await? else {
-        return Ok(None);
-    };
-    let mark = s.io.mark();
-    let taken = merged(s, &mut beside, (route, first), run).await;
-    s.io.rewind(mark);
-    match taken {
-        Ok(taken) => Ok(Some(taken)),
-        Err(End::Stop(stop @ (Stop::Gone | Stop::Error(_)))) => Err(stop),
-        // What a server has against the statement, it says again.
-        Err(_) => Ok(None),
-    }
-}
-
-async fn merged(
-    s: &mut Session,
-    beside: &mut Beside,
-    (route, first): (&MergeRoute, &FirstLocked),
-    run: Run<'_>,
-) -> Result<Taken, End> {
-    let request = request(s, &first.looking(), route, run);
-    let mut streams = Streams::default();
-    let sent = async {
-        for &shard in &route.shards {
-            let conn = beside.server_conn(shard)?;
-            request.queue(conn).await?.map_err(Stop::Server)?;
-            conn.flush().await?;
-            streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));
-        }
-        Ok::<_, Stop>(())
-    };
-    unless_ended(&s.worker, &s.io, &s.client.info, sent).await??;
-    let client = (&*s.worker, &mut s.io, &*s.client.info);
-    let mut merge = Merge::of(client, beside, &mut streams, 0, false);
-    merge.held_back = Some(&[]);
-    let done = merge.run(route, run.format()).await;
-    let taken = merge.taken;
-    if !matches!(done, Err(End::Stop(_))) {
-        for n in 0..streams.len() {
-            let drained = streams.drain(n, beside);
-            unless_ended(&s.worker, &s.io, &s.client.info, drained).await??;
-        }
-    }
-    done.map(|_| taken)
-}
-
-/// Connections that are not the session's.
-struct Beside(Vec<(ShardId, Lease)>);
-
-impl Beside {
-    async fn of(s: &Session, shards: &[ShardId], settings: &Rc<Settings>) -> Result<Self, Stop> {
-        let (database, mut leases) = (s.client.database.on_servers(), Vec::new());
-        for &shard in shards {
-            let pool = s.worker.pool(shard)?;
-            let mut lease = pool.lease(s.client.class, settings, database).await?;
-            lease.note_calls(&s.branches.calls, shard.0);
-            lease.conn()?.plan_session(settings, database);
-            leases.push((shard, lease));
-        }
-        Ok(Self(leases))
-    }
-}
-
-impl ServerConns for Beside {
-    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
-        let lease = self.0.iter_mut().find(|(s, _)| *s == shard);
-        let (_, lease) = lease.ok_or(ShardError::from(AvailabilityError::Disconnected))?;
-        Ok(lease.conn()?)
-    }
 }

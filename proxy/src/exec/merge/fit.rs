@@ -71,6 +71,14 @@ impl Fit {
         Ok(fitting.fit(route))
     }
 
+    /// The place of a column in a row.
+    pub(super) fn place(&self, at: ColumnAt) -> usize {
+        match at {
+            ColumnAt::Visible(n) => n,
+            ColumnAt::Hidden(n) => self.visible + n,
+        }
+    }
+
     /// How its rows look.
     pub(super) fn shape(&self) -> RowShape<'_> {
         RowShape {

@@ -6,6 +6,7 @@ use crate::exec::request::Request;
 use crate::session::Session;
 use router::plan::insert::Param;
 use router::plan::merge::MergeRoute;
+use shard::prepared::ONCE;
 
 /// A row longer than this cannot be merged: what a packet of a server can have.
 pub(super) const ROW_BYTES_MAX: usize = 1 << 30;
@@ -18,4 +19,13 @@ pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>
     let key = statement_key(s, text, s.client.database.on_servers());
     let params: Vec<Param> = route.params.iter().map(|n| Param::Client(*n)).collect();
     bound.request_of(text.into(), key, &params)
+}
+
+/// A text with values in it, which no shard keeps prepared, and these of the statement's parameters.
+pub(super) fn once(text: &[u8], params: &[u16], run: Run<'_>) -> Request {
+    let params: Vec<Param> = params.iter().map(|n| Param::Client(*n)).collect();
+    match run.bound {
+        None => Request::Query(text.into()),
+        Some(bound) => bound.request_of(text.into(), ONCE, &params),
+    }
 }

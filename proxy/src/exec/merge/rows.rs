@@ -12,7 +12,8 @@ use crate::session::waiting::unless_ended;
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{AvailabilityError, ReadError};
-use router::plan::merge::MergeRoute;
+use router::plan::key_literals::KeyLiterals;
+use router::plan::merge::{ColumnAt, MergeRoute};
 use wire::Malformed;
 use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
@@ -32,6 +33,7 @@ pub(super) struct Merge<'s, C> {
     pub taken: Taken,
     /// Nothing goes to the client yet; with the limits of streams, to go beyond which ends the merge.
     pub held_back: Option<&'s [u64]>,
+    literals: Option<ColumnAt>,
     status: u16,
     writer: Option<ResultWriter>,
     /// The client has something of the answer.
@@ -55,6 +57,12 @@ pub(super) struct Taken {
     pub last: usize,
     /// Their keys, while they are held back.
     pub keys: Vec<Vec<Value>>,
+    /// The stream of each of these.
+    pub streams: Vec<usize>,
+    /// What each has in the route's column of literals; `None` where that cannot stand in a statement.
+    pub literals: Vec<Option<String>>,
+    /// The keys of each stream's next row, once the merge is over.
+    pub next: Vec<Option<Vec<Value>>>,
     bytes: usize,
 }
 
@@ -76,9 +84,13 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                 counts: vec![0; streams.len()],
                 last: 0,
                 keys: Vec::new(),
+                streams: Vec::new(),
+                literals: Vec::new(),
+                next: Vec::new(),
                 bytes: 0,
             },
             held_back: None,
+            literals: None,
             heads: vec![None; streams.len()],
             streams,
             status,
@@ -100,6 +112,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         format: RowFormat,
     ) -> Result<ResultWriter, End> {
         (self.offset, self.limit) = (route.offset, route.limit);
+        self.literals = route.literals;
         for n in 0..self.streams.len() {
             let opened = self.streams.open(n, self.conns);
             unless_ended(self.worker, self.io, self.info, opened).await??;
@@ -170,6 +183,14 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         match self.limit {
             Some(0) if !self.counts_all => 0,
             _ => self.seen,
+        }
+    }
+
+    /// The rows that were merged.
+    pub(super) fn into_taken(self) -> Taken {
+        Taken {
+            next: self.heads,
+            ..self.taken
         }
     }
 
@@ -374,6 +395,13 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         if self.held_back.is_some() {
             self.taken.last = n;
             self.taken.keys.extend(self.heads[n].clone());
+            self.taken.streams.push(n);
+            if let Some(at) = self.literals {
+                let cell = fit.shape().cell(self.streams.get(n).1.row(), fit.place(at));
+                let literals = cell.map(|cell| KeyLiterals::checked(cell?));
+                let literals = self.checked(n, literals)?;
+                self.taken.literals.push(literals);
+            }
             self.taken.bytes += self.streams.get(n).1.row().len();
             if self.taken.bytes > HELD_BYTES_MAX {
                 return Err(End::Unproven);

@@ -1,5 +1,5 @@
-//! LIMIT with SKIP LOCKED, by which workers take jobs from a table: each shard locks its first rows, and
-//! other workers would skip those that this one does not get.
+//! LIMIT with SKIP LOCKED whose rows cannot be tried in their order (`claims.rs`): each shard locks its first
+//! rows, and other workers would skip those that this one does not get.
 //!
 //! A shard that gave no row goes back to a savepoint. That frees its locks if the transaction had used no
 //! table there before; InnoDB keeps them otherwise. Without SKIP LOCKED they must stay: they keep out new

@@ -8,7 +8,7 @@ use crate::analyze::link::Link;
 use crate::analyze::restriction::Restriction;
 use crate::args::Args;
 use crate::plan::filter::FilterText;
-use catalog::{Table, TableName};
+use catalog::{ShardId, Table, TableName};
 use sql::ident::{quote_name, quote_qualified};
 
 /// Uses of one table whose conditions are put together.
@@ -42,6 +42,8 @@ pub struct TableFetch {
     pub first: Option<String>,
     /// No rows tie in that order: the first ones of the copy are those that the statement uses.
     pub is_total: bool,
+    /// Once the first rows of all shards are locked: the condition on the primary key for those of each.
+    pub locked: Vec<(ShardId, String)>,
 }
 
 impl Uses {
@@ -140,6 +142,7 @@ impl TableUse {
             links: self.links.clone(),
             first: first.and_then(|first| order_and_limit(first, args)),
             is_total: first.is_some_and(|first| first.is_total),
+            locked: Vec::new(),
         }
     }
 }

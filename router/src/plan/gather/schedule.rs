@@ -8,6 +8,7 @@ use crate::analyze::instance::TableInstanceId;
 use crate::analyze::link::Link;
 use crate::plan::filter::FilterText;
 use crate::plan::forward::Shards;
+use catalog::ShardId;
 use sql::ident::quote_qualified;
 use std::collections::BTreeMap;
 
@@ -50,10 +51,30 @@ impl<'r> TableRead<'r> {
 
     /// The SELECT of some columns, sorted by those at the places in `order`, without a locking clause.
     pub fn select(&self, columns: &[String], order: &[usize]) -> Vec<u8> {
+        self.select_by(columns, order, "")
+    }
+
+    /// The same for each shard whose rows are locked already: through another index it would lock more.
+    pub fn selects_of_locked(
+        &self,
+        columns: &[String],
+        order: &[usize],
+    ) -> impl Iterator<Item = (ShardId, Vec<u8>)> {
+        self.fetch.locked.iter().map(move |(shard, keys)| {
+            let mut own = self.clone();
+            own.and(FilterText::plain(keys.as_str()));
+            (
+                *shard,
+                own.select_by(columns, order, "FORCE INDEX (PRIMARY) "),
+            )
+        })
+    }
+
+    fn select_by(&self, columns: &[String], order: &[usize], index: &str) -> Vec<u8> {
         let columns = self.copied.table.as_bytes.select_list("", columns);
         let name = &self.copied.table.name;
         let table = quote_qualified(&name.database, &name.table);
-        let mut out = format!("SELECT {columns} FROM {table} ").into_bytes();
+        let mut out = format!("SELECT {columns} FROM {table} {index}").into_bytes();
         if let Some(filter) = &self.filter {
             out.extend_from_slice(b"WHERE ");
             out.extend_from_slice(&filter.text);

@@ -169,6 +169,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             groups: None,
             other_parts: Vec::new(),
             looks_first: false,
+            locked: None,
             equal: self.equal,
         })
     }

@@ -1,10 +1,11 @@
 //! A locking read with LIMIT: each shard is asked for as many rows as it has in the answer, which a read
 //! without locks shows.
 
-use super::{Merge, MergeRoute};
+use super::{LockedTable, Merge, MergeRoute};
 use crate::analyze::Analysis;
 use crate::args::Args;
 use crate::plan::Read;
+use crate::plan::key_literals::NAMED_ROWS_MAX;
 use crate::traits::Traits;
 
 /// Rows of LIMIT, with its offset, up to which they are looked at first: their keys are kept.
@@ -15,6 +16,8 @@ const ROWS_MAX: u64 = 10_000;
 pub struct FirstLocked {
     /// Rows of all shards that the answer needs, those of its offset among them.
     pub rows: u64,
+    /// If it reads one table whose rows can be named.
+    pub table: Option<Box<LockedTable>>,
     before: Vec<u8>,
     behind: Vec<u8>,
 }
@@ -35,10 +38,8 @@ impl Read<'_> {
     /// True if it locks by the clause at its end alone, and another connection can run it unnoticed.
     pub(super) fn can_look_first(self, a: &Analysis<'_>) -> bool {
         let t = self.traits;
-        // Which rows others have locked, a look does not show.
-        let needs_others = t.skips_locked || t.calc_found_rows;
         let is_quiet = t.changes_nothing && !t.reads_user_variables && !t.may_block;
-        t.locking && is_quiet && !needs_others && !Traits::of(self.text, a.tokens).locking
+        t.locking && is_quiet && !t.calc_found_rows && !Traits::of(self.text, a.tokens).locking
     }
 }
 
@@ -55,8 +56,10 @@ impl Merge {
         }
         let behind = args.text.get(self.tail.limit?.bytes(args.tokens).end..)?;
         let before = route.text.strip_suffix(behind)?;
+        let table = self.locked_table(args).filter(|_| rows <= NAMED_ROWS_MAX);
         Some(FirstLocked {
             rows,
+            table: table.map(Box::new),
             before: before.strip_suffix(rows.to_string().as_bytes())?.to_vec(),
             behind: behind.to_vec(),
         })

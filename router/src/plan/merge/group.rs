@@ -89,6 +89,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             limit,
             other_parts: Vec::new(),
             looks_first: false,
+            locked: None,
             groups: Some(GroupMerge {
                 keys: groups.len(),
                 columns,

@@ -67,6 +67,8 @@ pub struct MergeRoute {
     pub is_only_way: bool,
     /// How to lock fewer rows than LIMIT on each shard.
     pub first_locked: Option<FirstLocked>,
+    /// A column with literals that name each row, which are kept for another statement.
+    pub literals: Option<ColumnAt>,
 }
 
 impl Merge {
@@ -134,6 +136,7 @@ impl Merge {
             limit,
             is_only_way: false,
             first_locked: None,
+            literals: None,
         };
         route.first_locked = pushed.and_then(|rows| self.first_locked(&route, rows, args));
         Some(route)
@@ -158,6 +161,7 @@ impl Merge {
             limit: Some(limit),
             is_only_way: true,
             first_locked: None,
+            literals: None,
         }
     }
 
@@ -257,7 +261,7 @@ impl Merge {
     }
 
     /// The columns that are added, with a comma in front of each.
-    fn added(columns: &[Hidden], args: &Args<'_>) -> Vec<u8> {
+    pub(super) fn added(columns: &[Hidden], args: &Args<'_>) -> Vec<u8> {
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range);
         let mut added = Vec::new();
         for (n, hidden) in columns.iter().enumerate() {

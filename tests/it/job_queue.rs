@@ -1,0 +1,154 @@
+//! Workers that take jobs with LIMIT and SKIP LOCKED get and lock the rows that they would on one server.
+
+use crate::cluster::{database, plain, shared};
+use crate::locked_rows::{both, fill, locked, session};
+use crate::objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+/// What four workers get one after the other, and the rows of `t` that are locked after each.
+async fn turns(port: u16, db: &str, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)> {
+    let (mut workers, mut turns) = (Vec::new(), Vec::new());
+    let mut other = session(port, db).await;
+    for _ in 0..4 {
+        let mut c = session(port, db).await;
+        let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
+        // A savepoint frees no rows once the transaction has used a shard.
+        run(&mut c, &[&level, "BEGIN", "SELECT COUNT(*) FROM u"]).await;
+        let rows = match sql.contains('?') {
+            true => c.exec(sql, (1, 0, 3)).await,
+            false => c.query(sql).await,
+        };
+        let [locked, _] = locked(&mut other).await;
+        turns.push((rows.unwrap_or_else(|e| panic!("{sql}: {e}")), locked));
+        workers.push(c);
+    }
+    for c in &mut workers {
+        run(c, &["ROLLBACK"]).await;
+    }
+    turns
+}
+
+#[tokio::test]
+async fn each_worker_locks_the_rows_that_it_gets() {
+    let [(mut ours, _), _] = both().await;
+    let db: String = ours
+        .query_first("SELECT DATABASE()")
+        .await
+        .unwrap()
+        .unwrap();
+    for sql in [
+        "SELECT id FROM t WHERE done = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
+        "SELECT id * ? FROM t j WHERE j.done = ? OR v < 0 ORDER BY j.id LIMIT ? FOR UPDATE SKIP LOCKED",
+        "SELECT id FROM t ORDER BY v DESC LIMIT 5 FOR UPDATE SKIP LOCKED",
+        "SELECT id FROM t WHERE done = 0 ORDER BY id LIMIT 2, 30 FOR UPDATE SKIP LOCKED",
+        "SELECT id FROM t WHERE done = 0 LIMIT 7 FOR UPDATE SKIP LOCKED",
+        "SELECT id FROM t WHERE id > 1900 AND NOW() > 0 ORDER BY id LIMIT 4 FOR UPDATE SKIP LOCKED",
+    ] {
+        for level in ["READ COMMITTED", "REPEATABLE READ"] {
+            let expected = turns(plain().shard_port, &db, level, sql).await;
+            let got = turns(shared().port, &db, level, sql).await;
+            assert_eq!(got, expected, "{level}: {sql}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn without_an_order_shards_give_what_is_missing() {
+    let (mut c, db) = database().await;
+    fill(&mut c).await;
+    let sql = "SELECT t.id FROM t FORCE INDEX (PRIMARY) STRAIGHT_JOIN u ON u.id = t.id \
+               LIMIT 45 FOR UPDATE SKIP LOCKED";
+    let mut all = Vec::new();
+    for (rows, locked) in turns(shared().port, &db, "REPEATABLE READ", sql).await {
+        assert_eq!(rows.len(), 45);
+        all.extend(rows);
+        all.sort_unstable();
+        assert_eq!(locked, all);
+    }
+}
+
+#[tokio::test]
+async fn rows_are_named_by_keys_of_texts_and_dates() {
+    let (mut c, db) = database().await;
+    let make = "CREATE TABLE jobs (n INT, name VARCHAR(9) CHARSET latin1, raw BINARY(3), day DATE, \
+                PRIMARY KEY (n, name, raw, day)) SHARD BY HASH (n)";
+    let rows = (1..=20).map(|n| format!("({n}, 'é,''{n}', x'00ff', '2020-01-{n}')"));
+    let insert = format!(
+        "INSERT INTO jobs VALUES {}",
+        Vec::from_iter(rows).join(", ")
+    );
+    run(&mut c, &[make, &insert]).await;
+    let mut other = session(shared().port, &db).await;
+    for sql in [
+        "SELECT n FROM jobs ORDER BY n LIMIT 6 FOR UPDATE SKIP LOCKED",
+        "DELETE FROM jobs ORDER BY n LIMIT 6 RETURNING n",
+    ] {
+        run(
+            &mut c,
+            &["SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN"],
+        )
+        .await;
+        assert_eq!(c.query::<u32, _>(sql).await.unwrap(), [1, 2, 3, 4, 5, 6]);
+        let free = "SELECT n FROM jobs ORDER BY n FOR UPDATE SKIP LOCKED";
+        let free: Vec<u32> = other.query(free).await.unwrap();
+        assert_eq!(free, Vec::from_iter(7..=20), "{sql}");
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
+
+const TAKE: &str =
+    "SELECT id FROM jobs WHERE state = 'new' ORDER BY id LIMIT 3 FOR UPDATE SKIP LOCKED";
+
+async fn take(c: &mut Conn) -> Vec<u32> {
+    run(c, &["BEGIN"]).await;
+    c.query(TAKE).await.unwrap()
+}
+
+async fn finish(c: &mut Conn, jobs: &[u32]) {
+    for id in jobs {
+        run(
+            c,
+            &[&format!("UPDATE jobs SET state = 'done' WHERE id = {id}")],
+        )
+        .await;
+    }
+    run(c, &["COMMIT"]).await;
+}
+
+#[tokio::test]
+async fn workers_at_once_get_all_jobs_and_none_twice() {
+    const WORKERS: u32 = 6;
+    let (mut c, db) = database().await;
+    let make =
+        "CREATE TABLE jobs (id INT PRIMARY KEY, state CHAR(4), KEY (state)) SHARD BY HASH (id)";
+    run(&mut c, &[make]).await;
+    let mut workers = Vec::new();
+    for _ in 0..WORKERS {
+        workers.push(session(shared().port, &db).await);
+    }
+    for round in 0..10 {
+        // As many jobs as all workers take together: none may be locked in vain.
+        let ids = Vec::from_iter((0..3 * WORKERS).map(|n| round * 100 + n));
+        let rows = Vec::from_iter(ids.iter().map(|id| format!("({id}, 'new')"))).join(", ");
+        run(&mut c, &[&format!("INSERT INTO jobs VALUES {rows}")]).await;
+        run(&mut c, &["BEGIN", "INSERT INTO jobs VALUES (9999, 'new')"]).await;
+        let taking = workers
+            .drain(..)
+            .map(|mut c| tokio::spawn(async { (take(&mut c).await, c) }));
+        let mut taken = Vec::new();
+        for worker in Vec::from_iter(taking) {
+            taken.push(worker.await.unwrap());
+        }
+        let mut all = Vec::from_iter(taken.iter().flat_map(|(jobs, _)| jobs.clone()));
+        all.sort_unstable();
+        assert_eq!(all, ids);
+        // Its own new job is free for a worker, and it waits for nothing that the others have skipped.
+        assert_eq!(c.query::<u32, _>(TAKE).await.unwrap(), [9999]);
+        for (jobs, mut worker) in taken {
+            finish(&mut worker, &jobs).await;
+            workers.push(worker);
+        }
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
