@@ -24,7 +24,7 @@ use crate::process_state::Shared;
 use crate::readers::ReadersByDatabase;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
-use catalog::{Catalog, InstanceId, ShardId};
+use catalog::{Catalog, InstanceId, ShardId, TableName};
 use router::PlanCache;
 use router::args::text_keys::TextKeys;
 use shard::settings::Interner;
@@ -36,7 +36,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// A digest is the same in every database.
+type StatementOnTables = (DigestId, Vec<TableName>);
 
 /// Lexers that are kept for the next statements.
 const LEXERS_MAX: usize = 64;
@@ -62,6 +65,8 @@ pub(crate) struct Worker {
     pub plans: RefCell<PlanCache<CachedPlan>>,
     /// Digests of statements whose groups have texts longer than servers sort by; they outlive plans.
     pub long_groups: RefCell<HashSet<DigestId>>,
+    /// When locking reads with LIMIT last met other sessions at their first rows; that outlives plans too.
+    pub contended: RefCell<HashMap<StatementOnTables, Instant>>,
     /// What servers said of variables in SET STATEMENT, by their text.
     pub statement_variables: RefCell<HashMap<Box<[u8]>, Assigned>>,
     /// Equal settings are one value.
@@ -112,6 +117,7 @@ impl Worker {
             batching: batching::Batching::new(shared.config.batch_from_statements),
             plans: RefCell::new(PlanCache::new(plan_bytes)),
             long_groups: RefCell::default(),
+            contended: RefCell::default(),
             statement_variables: RefCell::default(),
             interner: RefCell::new(interner),
             in_use: Rc::default(),

@@ -291,3 +291,59 @@ async fn a_row_that_comes_in_front_between_look_and_lock_is_seen() {
         }
     }
 }
+
+#[tokio::test]
+async fn sessions_queue_once_a_statement_has_met_others() {
+    let (mut c, db) = database().await;
+    fill(&mut c).await;
+    let sql = "DELETE FROM t ORDER BY id LIMIT 1";
+    let mut sessions = Vec::new();
+    for _ in 0..4 {
+        let mut c = session(shared().port, &db).await;
+        // With a new row that is not committed, reads without locks cannot prove the answer.
+        let level = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
+        let insert = "INSERT INTO t VALUES (1, 0, 0)";
+        run(&mut c, &[level, "BEGIN", insert, sql, "ROLLBACK"]).await;
+        sessions.push(c);
+    }
+    let deleting = |mut c| tokio::spawn(async move { run(&mut c, &[sql; 10]).await });
+    for session in Vec::from_iter(sessions.into_iter().map(deleting)) {
+        session.await.unwrap();
+    }
+    let left = c.query_first("SELECT MIN(id), COUNT(*) FROM t").await;
+    assert_eq!(left.unwrap(), Some((410, ROWS - 40)));
+}
+
+#[tokio::test]
+async fn deleted_rows_leave_no_gap_open_and_a_refused_lock_ends_the_statement_alone() {
+    let (mut c, db) = database().await;
+    fill(&mut c).await;
+    let mut other = session(shared().port, &db).await;
+    let mut reader = session(shared().port, &db).await;
+    // Its snapshot keeps the deleted rows in the index.
+    run(&mut reader, &["BEGIN", "SELECT COUNT(*) FROM t"]).await;
+    let no_wait = "SET innodb_lock_wait_timeout = 0";
+    run(&mut other, &[no_wait, "DELETE FROM t WHERE id < 100"]).await;
+    let first = "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE";
+    run(&mut c, &[no_wait, "BEGIN", first]).await;
+    for id in (5..100).step_by(5) {
+        let insert = format!("INSERT INTO t VALUES ({id}, 0, 0)");
+        assert_eq!(error_of(&mut other, &insert).await.0, 1205, "{id}");
+    }
+    run(&mut c, &["ROLLBACK"]).await;
+    for id in [100, 110, 120, 130] {
+        let delete = format!("DELETE FROM t WHERE id = {id}");
+        run(&mut other, &["BEGIN", &delete]).await;
+        run(&mut c, &["BEGIN", "UPDATE u SET done = 1"]).await;
+        for sql in [
+            "SELECT id FROM t ORDER BY id LIMIT 4 FOR UPDATE NOWAIT",
+            "DELETE FROM t ORDER BY id LIMIT 4",
+        ] {
+            assert_eq!(error_of(&mut c, sql).await.0, 1205, "{id}: {sql}");
+        }
+        let done = c.query_first("SELECT SUM(done) FROM u").await.unwrap();
+        assert_eq!(done, Some(ROWS));
+        run(&mut c, &["ROLLBACK"]).await;
+        run(&mut other, &["ROLLBACK"]).await;
+    }
+}

@@ -4,6 +4,7 @@
 //! comparable exactly runs on copies instead.
 
 mod claims;
+mod contention;
 pub(super) mod decimal;
 mod first_locked;
 mod fit;
@@ -75,8 +76,8 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
     Ok(attempt(s, route, None, run).await?.0)
 }
 
-/// Locks the rows of a read with LIMIT, and sends the client nothing. Gives the shard of each and the literals
-/// in its first column; `None` if each shard has to lock its first rows.
+/// Locks the rows of a read with LIMIT, and sends the client nothing. Gives the shard of each and the
+/// literals in its first column; `None` if each shard has to lock its first rows.
 pub(super) async fn lock_first_rows(
     s: &mut Session,
     route: &MergeRoute,
@@ -166,6 +167,9 @@ async fn attempt(
         }
         (merged, _) => merged,
     };
+    if route.first_locked.is_some() && (gave_way || matches!(merged, Err(End::Unproven))) {
+        contention::note(s, run);
+    }
     if portions.is_some() && merged.is_err() || matches!(merged, Err(End::Ambiguous)) {
         s.io.rewind(mark);
     }

@@ -22,7 +22,7 @@ use crate::plan::Read;
 use sql::TokenRange;
 
 pub use first_locked::FirstLocked;
-pub use locked_table::{LockedTable, SortedColumn};
+pub use locked_table::{LockingRead, SortedColumn};
 pub use partial::part::PartRoute;
 pub use partial::{Partial, PartialRoute};
 pub use resolved::{ResolveRoute, Subqueries, SubqueryRoute};
@@ -235,7 +235,7 @@ impl Read<'_> {
         };
         let (merge, can_look) = (merge?, self.can_look_first(a));
         let locked = can_look.then(|| self.locked_clauses(a)).flatten();
-        // Which rows others have locked, a look does not show: they must be tried, or any rows do.
+        // Only a lock shows whether a row is free: rows must be tried in order, unless any rows do.
         let can_skip = locked.is_some() || merge.keys.is_empty();
         Some(Merge {
             looks_first: can_look && (can_skip || !traits.skips_locked),

@@ -1,6 +1,6 @@
 //! LIMIT with SKIP LOCKED locks the rows of its answer alone: other workers would skip any further one.
 //!
-//! Only a lock shows whether a row is free. So the rows of a look are tried in their order, by primary key,
+//! Only a lock shows whether a row is free. So the first rows are tried in their order, by primary key,
 //! as many at once as are still missing, and the answer is read from those that were got. It must not be read
 //! through another index: a worker that skips a row there keeps the lock on its entry.
 
@@ -11,13 +11,13 @@ use super::send::first_cells;
 use crate::exec::Run;
 use crate::session::{Session, Stop};
 use router::plan::key_literals::KeyLiterals;
-use router::plan::merge::{FirstLocked, LockedTable, MergeRoute};
+use router::plan::merge::{FirstLocked, LockingRead, MergeRoute};
 use std::collections::HashSet;
 
-/// Rows that the first look reads beyond those that are wanted: other workers have some.
+/// Rows that are read at first beyond those that are wanted: other workers have some.
 const SPARE_ROWS: u64 = 32;
-/// Rows of a look, whose keys are kept.
-const LOOKED_ROWS_MAX: u64 = 50_000;
+/// Rows that are read without locks at most: their keys are kept.
+const CANDIDATES_MAX: u64 = 50_000;
 
 /// Locks the rows of the answer; gives what reads them, or `None` if every shard is to be asked for all.
 pub(super) async fn portions(
@@ -50,13 +50,13 @@ pub(super) async fn portions(
             .streams
             .into_iter()
             .zip(seen.literals.into_iter().flatten());
-        let new = Vec::from_iter(all.filter(|(_, key)| tried.insert(key.clone())));
+        let new = Vec::from_iter(all.filter(|row| tried.insert(row.clone())));
         claims.try_in_order(s, &new, run).await?;
         if claims.missing == 0 || is_all {
             break;
         }
         rows *= 4;
-        if rows > LOOKED_ROWS_MAX {
+        if rows > CANDIDATES_MAX {
             return Ok(None);
         }
     }
@@ -88,7 +88,7 @@ async fn shard_by_shard(
 /// The rows that a statement has got so far.
 struct Claims<'r> {
     route: &'r MergeRoute,
-    table: &'r LockedTable,
+    table: &'r LockingRead,
     /// Their primary keys, for each shard of the route.
     got: Vec<Vec<String>>,
     missing: usize,

@@ -10,6 +10,7 @@
 //! - Elsewhere the rows alone are locked, and two more looks must find them to be the first: one that sees
 //!   what open transactions have added, and one that sees what they have taken away.
 
+use super::contention;
 use super::gaps::Gaps;
 use super::look::{self, COMMITTED, UNCOMMITTED, look};
 use super::request::request;
@@ -56,12 +57,15 @@ impl Portions {
     }
 }
 
-/// Looks where the rows are; gives what to try before every shard is asked for all, the fewest locks first.
+/// Finds the rows; gives what to try before every shard is asked for all, the fewest locks first.
 pub(super) async fn portions(
     s: &mut Session,
     (route, first): (&MergeRoute, &FirstLocked),
     run: Run<'_>,
 ) -> Result<Vec<Portions>, Stop> {
+    if keeps_locks(s) {
+        contention::queue(s, (route, first), run).await?;
+    }
     let locks_gaps = locks_gaps(s);
     let table = first.table.as_deref().filter(|_| keeps_locks(s));
     // The session's own changes count; without gaps, it must wait for rows that others are taking away.

@@ -10,7 +10,7 @@ use super::send::first_cells;
 use crate::exec::Run;
 use crate::exec::request::Request;
 use crate::session::{Session, Stop};
-use router::plan::merge::{LockedTable, MergeRoute};
+use router::plan::merge::{LockingRead, MergeRoute};
 
 /// The reads that lock them.
 pub(super) struct Gaps {
@@ -23,8 +23,8 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
-    /// For the rows of a look; `None` if no shard would lock fewer rows than with its next one.
-    pub(super) fn of(table: &LockedTable, seen: Taken, run: Run<'_>) -> Option<Self> {
+    /// For rows seen without locks; `None` if no shard would lock fewer rows than with its next one.
+    pub(super) fn of(table: &LockingRead, seen: Taken, run: Run<'_>) -> Option<Self> {
         let (column, last) = (table.sorted()?, seen.literals.last()?.as_deref()?);
         let (mut reads, mut expected) = (Vec::new(), Vec::new());
         for n in (0..seen.counts.len()).filter(|n| *n != seen.last) {

@@ -10,7 +10,7 @@ use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::ShardId;
 use errors::AvailabilityError;
-use router::plan::merge::{ColumnAt, LockedTable, MergeRoute};
+use router::plan::merge::{ColumnAt, LockingRead, MergeRoute};
 use shard::{Lease, RowStream, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(super) const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
 /// The first `rows` of a table, with their literals.
 pub(super) async fn with_literals(
     s: &mut Session,
-    (route, table): (&MergeRoute, &LockedTable),
+    (route, table): (&MergeRoute, &LockingRead),
     rows: u64,
     run: Run<'_>,
 ) -> Result<Option<Taken>, Stop> {

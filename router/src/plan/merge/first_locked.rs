@@ -1,7 +1,7 @@
 //! A locking read with LIMIT: each shard is asked for as many rows as it has in the answer, which a read
 //! without locks shows.
 
-use super::{LockedTable, Merge, MergeRoute};
+use super::{LockingRead, Merge, MergeRoute};
 use crate::analyze::Analysis;
 use crate::args::Args;
 use crate::plan::Read;
@@ -17,7 +17,7 @@ pub struct FirstLocked {
     /// Rows of all shards that the answer needs, those of its offset among them.
     pub rows: u64,
     /// If it reads one table whose rows can be named.
-    pub table: Option<Box<LockedTable>>,
+    pub table: Option<Box<LockingRead>>,
     before: Vec<u8>,
     behind: Vec<u8>,
 }

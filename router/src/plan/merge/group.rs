@@ -48,8 +48,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         let (order, leave) = self.orders(&groups)?;
         let having = self.having(&columns)?;
         let is_sorted_again = !leave.is_empty();
-        let mut keys: Vec<(Key, bool)> = Vec::new();
-        let mut sort = Vec::new();
+        let (mut keys, mut sort) = (Vec::new(), Vec::new());
         for (g, descending) in order {
             keys.push((groups[g].key.clone(), descending));
             sort.push((groups[g].tokens, descending));

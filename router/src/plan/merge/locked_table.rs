@@ -41,7 +41,7 @@ pub struct SortedColumn {
 
 /// The clauses of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LockedTable {
+pub struct LockingRead {
     clauses: LockedClauses,
     /// SELECT and its list, with the columns that the merge adds.
     head: Vec<u8>,
@@ -53,7 +53,7 @@ pub struct LockedTable {
     pub params: Vec<u16>,
 }
 
-impl LockedTable {
+impl LockingRead {
     /// The column that sorts, if gaps can be locked backwards.
     pub fn sorted(&self) -> Option<&SortedColumn> {
         self.clauses.sorted.as_ref()
@@ -194,7 +194,7 @@ fn sorted_column(
 
 impl Merge {
     /// With the values of an execution.
-    pub(super) fn locked_table(&self, args: &Args<'_>) -> Option<LockedTable> {
+    pub(super) fn locked_table(&self, args: &Args<'_>) -> Option<LockingRead> {
         let clauses = self.locked.as_deref()?.clone();
         let text_of = |range| excerpt(args.text, args.tokens, range).into_owned();
         let mut head = text_of(TokenRange::new(0, self.last_item + 1));
@@ -203,7 +203,7 @@ impl Merge {
         let places = (0u32..).zip(args.tokens);
         let places = places.filter(|(_, t)| t.kind == TokenKind::Param).zip(0..);
         let params = places.filter(|((at, _), _)| inside.contains(at));
-        Some(LockedTable {
+        Some(LockingRead {
             head,
             from: text_of(clauses.from),
             conditions: clauses.conditions.map_or(b"TRUE".to_vec(), text_of),
