@@ -61,7 +61,7 @@ impl Budget {
 }
 
 /// Ends the copying of rows when it has taken as long as it may.
-async fn in_time<T>(
+pub(super) async fn in_time<T>(
     worker: &Worker,
     work: impl Future<Output = Result<T, Stop>>,
 ) -> Result<T, Stop> {

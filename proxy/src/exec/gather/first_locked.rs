@@ -1,7 +1,7 @@
 //! Before the first rows of a table are copied with locks, a merged read finds and locks the first of all
 //! shards: each shard would lock as many as LIMIT says.
 
-use super::fill::lock_of;
+use super::fill::{in_time, lock_of};
 use crate::exec::{Run, in_place, merge};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
@@ -39,8 +39,12 @@ pub(in crate::exec) async fn narrowed<'r>(
             };
             merge::lock_first_rows(s, &route, read.may_tie, run).await
         };
-        let locked = Box::pin(in_place::run(s, (&read.text, &read.params), run, lock)).await;
-        if let Some(rows) = locked.transpose()?.flatten() {
+        let (worker, mark) = (s.worker.clone(), s.io.mark());
+        let locking = Box::pin(in_place::run(s, (&read.text, &read.params), run, lock));
+        let locked = in_time(&worker, async { locking.await.transpose() }).await;
+        // The time may be over in the middle of an answer that is not for the client.
+        s.io.rewind(mark);
+        if let Some(rows) = locked?.flatten() {
             narrowed.to_mut().tables[n].keep_to(&read, &rows);
         }
     }
