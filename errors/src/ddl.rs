@@ -6,7 +6,7 @@ area! {
     "Changes of structure": DdlError
 
     /// A transaction over several shards has changed the table, and may have to be undone still; or others
-    /// use the table without an end.
+    /// use the table without an end, or one that a foreign key connects with it.
     ImagesNeeded { table: String, shard: String, why: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
         "{table} cannot change now: shard {shard} keeps images of its rows, and {why}; try again";
 
@@ -195,12 +195,11 @@ area! {
         "DDL job {job} is done on some shards only ({progress}). Repeat the same statement to go on with \
          it, or CANCEL DDL JOB {job} to give it up";
 
-    /// A RENAME TABLE that exchanges names was sent to a shard whose answer was lost. Done twice, it would
-    /// give the tables their old names there, and the new ones elsewhere. `SHOW DDL JOBS` shows which shards
-    /// have done it.
+    /// A RENAME TABLE that exchanges names, or an EXCHANGE PARTITION, was sent to a shard whose answer was
+    /// lost. Done twice, it would be undone there. `SHOW DDL JOBS` shows which shards have done it.
     ExchangeInDoubt { job: u64, shard: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
-        "it is not known whether shard {shard} has exchanged these tables. Give them their old names on \
-         each server that has, CANCEL DDL JOB {job}, and repeat the statement";
+        "it is not known whether shard {shard} has exchanged these tables. Change them back on each server \
+         that has, CANCEL DDL JOB {job}, and repeat the statement";
 
     /// Whoever does not know of a change may plan against the old structure while it is made.
     /// `why` names the proxy.

@@ -11,6 +11,7 @@ mod from_session;
 mod functions;
 pub(crate) mod globals;
 mod held;
+mod in_doubt;
 mod job;
 mod kept;
 mod like;

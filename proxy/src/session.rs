@@ -103,6 +103,7 @@ impl Session {
             trace: who.trace,
             database: Default::default(),
             turns: Default::default(),
+            statement_time: Default::default(),
             multi_statements: io.capabilities & CLIENT_MULTI_STATEMENTS != 0,
             counters: Default::default(),
             last: Last::default(),

@@ -78,3 +78,9 @@ SELECT LAST_INSERT_ID(9) INTO @id
 SELECT LAST_INSERT_ID()
 UPDATE t SET a = LAST_INSERT_ID(0) WHERE id = 7
 SELECT LAST_INSERT_ID()
+-- The spaces that fill a CHAR up count when it is sorted, also without padding
+CREATE TABLE nn (k CHAR(5) COLLATE utf8mb4_nopad_bin, g INT, PRIMARY KEY (k, g)) COMMENT 'shard by hash(g)'
+INSERT INTO nn VALUES ('a', 1), ('a\t', 2), ('a', 3), ('a\t', 4), ('a', 5), ('a\t', 6)
+SELECT g FROM nn ORDER BY k, g LIMIT 3
+DELETE FROM nn ORDER BY k, g LIMIT 3
+SELECT g FROM nn ORDER BY g

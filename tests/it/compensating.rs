@@ -153,7 +153,10 @@ async fn tables_change_while_images_of_them_are_kept() {
     assert_eq!(number(&mut second, triggers).await, Some(3));
     let shown: Vec<mysql_async::Row> = c.query("SHOW TRIGGERS").await.unwrap();
     assert!(shown.is_empty(), "{shown:?}");
-    run(&mut c, &["ALTER TABLE t ADD w INT DEFAULT 3"]).await;
+    let alter = "ALTER TABLE t ADD w INT DEFAULT 3";
+    run(&mut c, &["LOCK TABLES t WRITE"]).await;
+    assert_eq!(error_of(&mut c, alter).await.0, 1192);
+    run(&mut c, &["UNLOCK TABLES", alter]).await;
     assert_eq!(number(&mut second, triggers).await, Some(0));
     run(
         &mut c,

@@ -152,3 +152,30 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
         run(&mut c, &["ROLLBACK"]).await;
     }
 }
+
+/// The rows are found, tried and read by several statements on other connections, too.
+#[tokio::test]
+async fn all_steps_have_the_time_and_the_settings_of_the_statement() {
+    let (mut c, _db) = crate::cluster::database().await;
+    let made = [
+        "CREATE TABLE e (id INT PRIMARY KEY, at DATETIME(6)) SHARD BY HASH (id)",
+        "INSERT INTO e SELECT seq, '2020-01-01' + INTERVAL seq MICROSECOND FROM seq_1_to_40",
+        "SET autocommit = 0",
+    ];
+    crate::objects::run(&mut c, &made).await;
+    let mut first = async |clauses: &str| -> Vec<u32> {
+        let sql = format!("SELECT id FROM e {clauses} LIMIT 4 FOR UPDATE SKIP LOCKED");
+        let rows = c.query(sql).await.unwrap();
+        c.query_drop("ROLLBACK").await.unwrap();
+        rows
+    };
+    let oldest = "ORDER BY UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(at) DESC";
+    assert_eq!(first(oldest).await, [1, 2, 3, 4]);
+    let even = "WHERE id % 2 = @@autocommit ORDER BY id";
+    assert_eq!(first(even).await, [2, 4, 6, 8]);
+    // Every other row, and which ones changes all the time.
+    for _ in 0..20 {
+        let rows = first("WHERE id % 2 = MICROSECOND(NOW(6)) % 2 ORDER BY id").await;
+        assert!(rows == [1, 3, 5, 7] || rows == [2, 4, 6, 8], "{rows:?}");
+    }
+}

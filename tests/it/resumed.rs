@@ -50,7 +50,7 @@ async fn values(c: &mut Conn, sql: &str) -> Vec<i32> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn columns_change_once_whichever_request_or_answer_is_lost() {
-    let (bed, mut c) = bed("resumed-columns").await;
+    let (mut bed, mut c) = bed("resumed-columns").await;
     let add = "ALTER TABLE a ADD z INT DEFAULT 7";
     interrupted(&bed, &mut c, add, (add, 0, Act::LoseAnswer)).await;
     run(&mut c, &[add]).await;
@@ -66,6 +66,22 @@ async fn columns_change_once_whichever_request_or_answer_is_lost() {
             assert_eq!(found, [x, x], "{act:?} behind {after}");
         }
     }
+    // The first cannot be sent again where it is done, the second can.
+    for sql in [
+        "ALTER TABLE a RENAME COLUMN z TO w",
+        "ALTER TABLE a ADD INDEX (y)",
+    ] {
+        interrupted(&bed, &mut c, sql, (sql, 0, Act::LoseAnswer)).await;
+        run(&mut c, &[sql]).await;
+    }
+    let indexes = "SELECT COUNT(*) FROM information_schema.STATISTICS WHERE TABLE_NAME = 'a'";
+    for shard in &mut bed.behind {
+        assert_eq!(values(shard, indexes).await, [2]);
+    }
+    // "It is there already" is no sign that a statement was ever done.
+    let never = "ALTER TABLE a ADD n INT, ADD w INT";
+    interrupted(&bed, &mut c, never, (never, 0, Act::LoseRequest)).await;
+    assert_eq!(error_of(&mut c, never).await.0, 1060);
     assert_eq!(job(&mut c).await, None);
     bed.cluster.stop();
 }
@@ -139,4 +155,14 @@ async fn a_table_that_a_shard_has_already_is_neither_dropped_nor_taken_for_shard
         places.push(is_default);
     }
     assert!(places.contains(&true) && places.contains(&false));
+}
+
+#[tokio::test]
+async fn a_table_that_a_failed_replacement_has_dropped_can_be_made_again() {
+    let (mut c, _db) = database().await;
+    run(&mut c, &["CREATE TABLE t (k INT)"]).await;
+    let replace = "CREATE OR REPLACE TABLE t (k INT, k INT)";
+    assert_eq!(error_of(&mut c, replace).await.0, 1060);
+    let again = ["CREATE TABLE IF NOT EXISTS t (k INT)", "SELECT k FROM t"];
+    run(&mut c, &again).await;
 }

@@ -72,8 +72,13 @@ pub struct DdlJob {
 pub enum ShardProgress {
     /// Not sent yet.
     Pending,
-    /// It may be carried out or not; with the last that is known.
-    Sent(String),
+    /// It may be carried out or not.
+    Sent {
+        /// The last that is known, in words.
+        last: String,
+        /// A checksum of what the statement changes there, from before it was sent.
+        before: Option<u32>,
+    },
     /// Carried out.
     Done,
     /// Refused by the shard, with its words.
@@ -102,7 +107,7 @@ impl fmt::Display for ShardProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ShardProgress::Pending => f.write_str("pending"),
-            ShardProgress::Sent(last) => write!(f, "sent: {last}"),
+            ShardProgress::Sent { last, .. } => write!(f, "sent: {last}"),
             ShardProgress::Done => f.write_str("done"),
             ShardProgress::Failed(why) => write!(f, "failed: {why}"),
         }
@@ -200,7 +205,7 @@ impl From<&ShardProgress> for Checked {
     fn from(p: &ShardProgress) -> Self {
         match p {
             ShardProgress::Done => Checked::Rows,
-            ShardProgress::Pending | ShardProgress::Sent(_) | ShardProgress::Failed(_) => {
+            ShardProgress::Pending | ShardProgress::Sent { .. } | ShardProgress::Failed(_) => {
                 Checked::NotYet
             }
         }

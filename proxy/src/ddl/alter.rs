@@ -7,7 +7,7 @@ use super::read_again::referring;
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
-use catalog::{ShardProgress, Table, TableName};
+use catalog::{Table, TableName};
 use router::plan::ddl::alter::{check_alter, check_unique};
 use router::plan::ddl::steps::JobStep;
 use sql::ddl::AlterAction;
@@ -88,7 +88,10 @@ impl Change<'_> {
         let shards = self.shards_of(entry);
         let sql = String::from_utf8_lossy(run.text).into_owned();
         let mut job = self.start_job(&sql, vec![name.clone()], &shards).await?;
-        self.find_done(&mut job, entry, actions).await?;
+        if let Err(stop) = self.end_doubts(&mut job, name, actions).await {
+            self.abandon_unless_begun(&job).await?;
+            return Err(stop);
+        }
         self.refusing_first(&mut job, entry, actions, run).await?;
         let is_no_wait = |t: &Token| router::traits::is_word(run.text, *t, b"NOWAIT");
         let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
@@ -105,29 +108,6 @@ impl Change<'_> {
         let changed = referring(&self.worker.catalog(), std::slice::from_ref(name));
         self.read_again(&changed).await;
         self.raise_ids(&now, run).await
-    }
-
-    /// Columns that exchange their names would do so again, without an error. So a shard that may have done
-    /// that is asked whether its table is still the catalog's.
-    async fn find_done(
-        &mut self,
-        job: &mut Running,
-        entry: &Table,
-        actions: &[AlterAction],
-    ) -> Result<(), Stop> {
-        let columns = actions
-            .iter()
-            .filter(|a| matches!(a, AlterAction::Column(_)));
-        if columns.count() < 2 || !entry.definition.is_whole() {
-            return Ok(());
-        }
-        for i in job.in_doubt() {
-            let there = self.info_of(&entry.name, job.shards[i].0).await?;
-            if there.columns != entry.definition.columns {
-                self.note_progress(job, i, ShardProgress::Done).await?;
-            }
-        }
-        Ok(())
     }
 
     /// Ends the job of a table that is changed: the catalog gets it as it is now.

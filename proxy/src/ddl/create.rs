@@ -10,6 +10,7 @@ use errors::{ClientError, DdlError, RuleObstacle};
 use futures_util::future::try_join_all;
 use router::names::{Common, named};
 use router::plan::ddl::check::check_definition;
+use router::plan::ddl::steps::JobStep;
 use schema::size::of_table;
 use schema::users::Spread;
 use schema::{key, read, rule, server_changes};
@@ -112,7 +113,12 @@ impl Change<'_> {
         // One that was there before is not this statement's to drop.
         let drop = drop_sql(&name);
         let undo = (is_new && !t.or_replace).then_some(drop.as_str());
-        self.run_job_or_undo(&mut job, sql, undo).await?;
+        if let Err(stop) = self.run_job_or_undo(&mut job, sql, undo).await {
+            if t.or_replace && !job.may_have_begun() {
+                self.forget_if_gone(&name).await;
+            }
+            return Err(stop);
+        }
         let made = self.table_entry(&name, by, shards[0], None).await;
         let table = match made.and_then(|t| self.check_references(&t).map(|()| t)) {
             Ok(table) => table,
@@ -129,7 +135,24 @@ impl Change<'_> {
         self.raise_ids(&table, run).await
     }
 
-    /// Those that have a table of this name, which the catalog does not know.
+    /// A server has dropped the old table by the time that it fails to make the new one.
+    async fn forget_if_gone(&mut self, name: &TableName) {
+        let Some(old) = self.find(name) else { return };
+        let shards = self.shards_of(&old);
+        let found = self.shards_with(name, &shards).await;
+        if found.is_ok_and(|found| found.is_empty()) {
+            let (objects, sql) = (vec![name.clone()], drop_sql(name));
+            let step = JobStep {
+                objects: objects.clone(),
+                shards,
+                sql,
+            };
+            // The client is to get the server's error; if this fails too, the drift check shows the table.
+            let _ = self.step(step, Effect::DropTables(objects)).await;
+        }
+    }
+
+    /// Those that have a table of this name, whatever the catalog says.
     async fn shards_with(
         &self,
         name: &TableName,

@@ -54,6 +54,22 @@ impl Change<'_> {
         self.finish_job(&job, effect).await
     }
 
+    /// Waits until no statement is at work on a table on these shards.
+    pub(super) async fn wait_until_unused(
+        &mut self,
+        table: &TableName,
+        shards: &[ShardId],
+    ) -> Result<(), ShardError> {
+        // The session's own locks say so already.
+        if self.is_under_locks() {
+            return Ok(());
+        }
+        let (groups, limit) = ([vec![table.clone()]], self.lock_wait_timeout());
+        let locked = self.hold_in_time(&groups, (shards, false), limit).await;
+        self.held.clear();
+        locked
+    }
+
     async fn not_held(&mut self, job: &Running, why: ShardError) -> Stop {
         self.held.clear();
         let ended = self.abandon_unless_begun(job).await;

@@ -66,7 +66,7 @@ impl Change<'_> {
             JobKind::Ddl(d) if d.statement == statement && j.objects == objects => Some((j.id, d)),
             _ => None,
         });
-        let (id, mut progress) = match same {
+        let (id, progress) = match same {
             Some((id, job)) => (id, job.shards.clone()),
             None => {
                 let id = self.new_job(statement, &objects, shards).await?;
@@ -74,12 +74,13 @@ impl Change<'_> {
                 (id, pending.collect())
             }
         };
-        if self.is_truncate(statement) {
-            for (_, p) in progress.iter_mut().filter(|p| p.1 == ShardProgress::Done) {
-                *p = ShardProgress::Sent("rows may have come since".to_string());
+        let mut job = Running::new(id, progress, objects, turn);
+        let is_truncate = self.is_truncate(statement);
+        for n in 0..job.shards.len() {
+            if is_truncate && job.shards[n].1 == ShardProgress::Done {
+                job.shards[n].1 = job.sent(n, "rows may have come since");
             }
         }
-        let job = Running::new(id, progress, objects, turn);
         // Who does not know of the job may plan against the old structure while it changes.
         let mut ready = match job.resumed {
             true => Ok(()),
@@ -233,7 +234,7 @@ impl Change<'_> {
         let note = Command::Progress {
             job: job.id,
             shard: job.shards[i].0,
-            progress: ShardProgress::Sent("no answer yet".to_string()),
+            progress: job.sent(i, "no answer yet"),
         };
         self.propose(note).await.map(drop)
     }
@@ -245,13 +246,13 @@ impl Change<'_> {
         i: usize,
         (mut answer, sql): (Answer, &str),
     ) -> Result<(), Stop> {
-        let (shard, before) = job.shards[i].clone();
+        let shard = job.shards[i].0;
         self.name_shard_of_rows(job, shard, &mut answer);
         if let Ok(said) = &mut answer {
             let on_database = job.objects.iter().any(|o| o.table.is_empty());
             self.note_ddl_ok(said, (on_database, job.has_begun()), sql);
         }
-        let progress = progress_of(&answer, &before);
+        let progress = progress_of(job, i, &answer);
         if progress != ShardProgress::Done {
             job.failures.extend(answer.err());
         }
@@ -320,7 +321,9 @@ impl Change<'_> {
             let name = catalog.shard_name(*shard);
             match progress {
                 ShardProgress::Failed(why) => failed.push(format!("{name}: {why}")),
-                ShardProgress::Sent(last) => failed.push(format!("{name}: perhaps done, {last}")),
+                ShardProgress::Sent { last, .. } => {
+                    failed.push(format!("{name}: perhaps done, {last}"))
+                }
                 ShardProgress::Pending => pending.push(format!("{name}: not tried")),
                 ShardProgress::Done => done.push(format!("{name}: done")),
             }
@@ -409,7 +412,7 @@ impl Change<'_> {
                 continue;
             }
             // If this proxy dies now, who repeats the statement must not leave the shard out.
-            let undoing = ShardProgress::Sent("it was to be undone".to_string());
+            let undoing = job.sent(i, "it was to be undone");
             if self.note_progress(job, i, undoing).await.is_err() {
                 return false;
             }

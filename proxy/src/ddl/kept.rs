@@ -35,6 +35,10 @@ impl Change<'_> {
             let Some((table, why)) = self.end_on(name, &tables).await? else {
                 continue;
             };
+            if self.is_under_locks() {
+                // The session's own locks are in the way, however often it tries.
+                return Err(DdlError::UnderLocks.into());
+            }
             let (table, shard) = (table.to_string(), name.to_string());
             return Err(DdlError::ImagesNeeded { table, shard, why }.into());
         }

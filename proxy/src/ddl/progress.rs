@@ -21,6 +21,8 @@ pub(super) struct Running {
     pub shards: Vec<(ShardId, ShardProgress)>,
     /// Why shards have not done it in this run.
     pub failures: Vec<ShardError>,
+    /// Checksums of what it changes, from before shards got it.
+    pub before: BTreeMap<ShardId, u32>,
     /// An earlier run has changed a shard, or may have.
     pub resumed: bool,
     /// What it changes.
@@ -36,8 +38,15 @@ impl Running {
         objects: Vec<TableName>,
         turn: Turn,
     ) -> Self {
+        let before = shards
+            .iter()
+            .filter_map(|(shard, progress)| match progress {
+                ShardProgress::Sent { before, .. } => Some((*shard, (*before)?)),
+                _ => None,
+            });
         let mut job = Running {
             id,
+            before: before.collect(),
             shards,
             failures: Vec::new(),
             resumed: false,
@@ -61,6 +70,15 @@ impl Running {
         self.shards.sort_by_key(|(s, _)| *s != shard);
     }
 
+    /// That shard number `n` may have done it, with the last that is known.
+    pub(super) fn sent(&self, n: usize, last: &str) -> ShardProgress {
+        let (last, before) = (
+            last.to_string(),
+            self.before.get(&self.shards[n].0).copied(),
+        );
+        ShardProgress::Sent { last, before }
+    }
+
     /// True if a shard has done it.
     pub(super) fn has_begun(&self) -> bool {
         self.shards.iter().any(|(_, p)| *p == ShardProgress::Done)
@@ -68,7 +86,7 @@ impl Running {
 
     /// The numbers of those shards of which it is not known whether they have.
     pub(super) fn in_doubt(&self) -> Vec<usize> {
-        let is_sent = |n: &usize| matches!(self.shards[*n].1, ShardProgress::Sent(_));
+        let is_sent = |n: &usize| matches!(self.shards[*n].1, ShardProgress::Sent { .. });
         (0..self.shards.len()).filter(is_sent).collect()
     }
 
@@ -86,16 +104,17 @@ pub(super) fn is_of_rows(err: &ErrPacket) -> bool {
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
 }
 
-/// How far a shard is, by what it said and how far it was before.
+/// How far shard number `n` of a job is, by what it said and how far it was before.
 pub(super) fn progress_of<T>(
+    job: &Running,
+    n: usize,
     said: &Result<T, ShardError>,
-    before: &ShardProgress,
 ) -> ShardProgress {
     use AvailabilityError::{AccountRefused, Down, PoolExhausted, Unreachable, UserShareExhausted};
     let Err(error) = said else {
         return ShardProgress::Done;
     };
-    let was_sent = matches!(before, ShardProgress::Sent(_));
+    let was_sent = matches!(job.shards[n].1, ShardProgress::Sent { .. });
     let is_in_doubt = match error {
         ShardError::Server { err, .. } if was_sent && DONE_ALREADY.contains(&err.code) => {
             return ShardProgress::Done;
@@ -112,7 +131,7 @@ pub(super) fn progress_of<T>(
         ShardError::Unusable(_) => true,
     };
     match is_in_doubt {
-        true => ShardProgress::Sent(error.to_string()),
+        true => job.sent(n, &error.to_string()),
         false => ShardProgress::Failed(error.to_string()),
     }
 }

@@ -56,7 +56,7 @@ impl Change<'_> {
             .collect()
     }
 
-    async fn definition_on(&self, shard: ShardId, name: &TableName) -> Option<String> {
+    pub(super) async fn definition_on(&self, shard: ShardId, name: &TableName) -> Option<String> {
         let read = async {
             let mut conn = self.connect_strongest(shard).await?;
             conn.table_definition(&quote_qualified(&name.database, &name.table))
@@ -97,7 +97,7 @@ impl Change<'_> {
         for (i, clauses) in ways {
             let shard = job.shards[i].0;
             // If this proxy dies now, who repeats the statement must not leave the shard out.
-            let undoing = ShardProgress::Sent("it was to be put back".to_string());
+            let undoing = job.sent(i, "it was to be put back");
             self.note_progress(job, i, undoing).await?;
             let sql = format!(
                 "ALTER TABLE {} {clauses}",

@@ -146,16 +146,7 @@ impl Change<'_> {
             .start_job(&step.sql, step.objects, &step.shards)
             .await?;
         if let Some(&n) = job.in_doubt().first().filter(|_| exchanges_names(&renames)) {
-            let shard = self
-                .worker
-                .catalog()
-                .shard_name(job.shards[n].0)
-                .to_string();
-            return Err(DdlError::ExchangeInDoubt {
-                job: job.id.0,
-                shard,
-            }
-            .into());
+            return Err(self.exchange_in_doubt(&job, n));
         }
         for (name, placement) in placements {
             let spread = Spread::of(placement);

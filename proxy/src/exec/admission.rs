@@ -19,6 +19,7 @@ impl<F: AsyncFnOnce(&mut Session, Run<'_>) -> Done> CarryOut for F {}
 
 /// Has a statement carried out once it may run.
 pub(crate) async fn admitted(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
+    s.client.statement_time.take();
     s.branches.note_epoch(run.catalog.epoch);
     s.client.runs(run.plan);
     let again = match &run.plan.moving {

@@ -95,11 +95,12 @@ pub(crate) fn now_text() -> Option<String> {
     Some(format!("{}.{:06}", now.as_secs(), now.subsec_micros()))
 }
 
-/// One time for all shards of a statement, unless the session has set its clock, which all have then.
+/// One time for all shards and steps of a statement, unless the session has set its clock, which all have.
 pub(crate) fn common_time(s: &Session) -> Option<String> {
     let clock = s.client.settings.all.get("timestamp");
     let clock = clock.and_then(|t| t.parse::<f64>().ok());
-    now_text().filter(|_| clock.is_none_or(|t| t <= 0.0))
+    let time = s.client.statement_time.get_or_init(now_text).clone();
+    time.filter(|_| clock.is_none_or(|t| t <= 0.0))
 }
 
 /// What the shards answered, when all parts are done.

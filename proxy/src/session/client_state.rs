@@ -20,6 +20,7 @@ use router::args::text_keys::TextKeys;
 use router::{Args, PlanContext};
 use shard::ConnClass;
 use stats::trace::TraceContext;
+use std::cell::OnceCell;
 use std::sync::Arc;
 use txn::{Gid, TransactionMode};
 
@@ -53,6 +54,8 @@ pub(crate) struct ClientState {
     pub database: CurrentDatabase,
     /// How far a change of structure is.
     pub turns: Turns,
+    /// What NOW() is in the statement that runs, once that was needed.
+    pub statement_time: OnceCell<Option<String>>,
     /// Several statements in one COM_QUERY are allowed.
     pub multi_statements: bool,
     /// What SHOW STATUS counts of it.

@@ -31,6 +31,7 @@ impl Session {
         }
         let done = self.branches.settle(done).await;
         self.client.release |= self.branches.lost_locks;
+        self.client.statement_time.take();
         self.publish();
         self.record(&done);
         match done {

@@ -206,6 +206,8 @@ pub(crate) fn of_column(definition: &TableDefinition, name: &str) -> Option<Comp
         "float" => Comparison::Float,
         "enum" | "set" | "bit" => Comparison::Number,
         "timestamp" => Comparison::Timestamp,
+        // MariaDB sorts these with the spaces that fill them up, and weighs them without.
+        "char" if column.collation.contains("nopad") => return None,
         "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext"
             if !column.collation.is_empty() =>
         {

@@ -20,8 +20,16 @@ pub(super) struct NewRecord {
     shards: Vec<ShardId>,
 }
 
-/// Earlier versions know no [`ShardProgress::Sent`]: to them it is a failure with these first words.
-const SENT: &str = "sent: ";
+/// Earlier versions know no [`ShardProgress::Sent`]: to them it is a failure, `sent: last` or
+/// `sent 0123abcd: last`.
+fn sent(why: &str) -> Option<ShardProgress> {
+    let (before, last) = why.strip_prefix("sent")?.split_once(": ")?;
+    let (before, last) = (
+        u32::from_str_radix(before.trim(), 16).ok(),
+        last.to_string(),
+    );
+    Some(ShardProgress::Sent { last, before })
+}
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum ProgressRecord {
@@ -34,7 +42,10 @@ impl From<ShardProgress> for ProgressRecord {
     fn from(progress: ShardProgress) -> Self {
         match progress {
             ShardProgress::Pending => Self::Pending,
-            ShardProgress::Sent(last) => Self::Failed(format!("{SENT}{last}")),
+            ShardProgress::Sent { last, before } => Self::Failed(match before {
+                Some(before) => format!("sent {before:08x}: {last}"),
+                None => format!("sent: {last}"),
+            }),
             ShardProgress::Done => Self::Done,
             ShardProgress::Failed(why) => Self::Failed(why),
         }
@@ -46,10 +57,7 @@ impl From<ProgressRecord> for ShardProgress {
         match record {
             ProgressRecord::Pending => Self::Pending,
             ProgressRecord::Done => Self::Done,
-            ProgressRecord::Failed(why) => match why.strip_prefix(SENT) {
-                Some(last) => Self::Sent(last.to_string()),
-                None => Self::Failed(why),
-            },
+            ProgressRecord::Failed(why) => sent(&why).unwrap_or(Self::Failed(why)),
         }
     }
 }

@@ -3,9 +3,9 @@
 
 use super::request::{ROW_BYTES_MAX, request};
 use super::rows::{End, Merge, Taken};
-use crate::exec::Run;
 use crate::exec::isolation::isolation_variable;
 use crate::exec::streams::{ServerConns, Streams};
+use crate::exec::{Run, write};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::ShardId;
@@ -73,10 +73,14 @@ async fn merged(
     run: Run<'_>,
 ) -> Result<Taken, End> {
     let request = request(s, text, route, run);
+    let time = write::common_time(s).filter(|_| run.plan.traits.clock);
     let mut streams = Streams::default();
     let sent = async {
         for &shard in &route.shards {
             let conn = beside.server_conn(shard)?;
+            if let Some(time) = &time {
+                conn.plan_clock(time);
+            }
             request.queue(conn).await?.map_err(Stop::Server)?;
             conn.flush().await?;
             streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));

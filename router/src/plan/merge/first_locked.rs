@@ -7,6 +7,7 @@ use crate::args::Args;
 use crate::plan::Read;
 use crate::plan::key_literals::NAMED_ROWS_MAX;
 use crate::traits::Traits;
+use sql::TokenKind;
 
 /// Rows of LIMIT, with its offset, up to which they are looked at first: their keys are kept.
 const ROWS_MAX: u64 = 10_000;
@@ -39,6 +40,8 @@ impl Read<'_> {
     pub(super) fn can_look_first(self, a: &Analysis<'_>) -> bool {
         let t = self.traits;
         let is_quiet = t.changes_nothing && !t.reads_user_variables && !t.may_block;
+        // That connection has another isolation level, and autocommit.
+        let is_quiet = is_quiet && a.tokens.iter().all(|t| t.kind != TokenKind::SysVar);
         t.locking && is_quiet && !t.calc_found_rows && !Traits::of(self.text, a.tokens).locking
     }
 }
