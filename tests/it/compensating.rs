@@ -94,7 +94,9 @@ async fn a_transaction_commits_everywhere_and_leaves_nothing_behind() {
 
 #[tokio::test]
 async fn what_home_refuses_is_undone_on_the_others() {
-    let (mut c, [mut home, mut second], [a, b]) = session("refused").await;
+    // Its own: home is read-only for a moment, for everybody.
+    let cluster = Cluster::start("refused", 2, &[]);
+    let (mut c, [mut home, mut second], [a, b]) = session_at(&cluster, "refused").await;
     run(
         &mut c,
         &[&format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)")],
@@ -115,6 +117,7 @@ async fn what_home_refuses_is_undone_on_the_others() {
         assert!(Instant::now() < until);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+    cluster.stop();
 }
 
 #[tokio::test]
@@ -212,7 +215,8 @@ async fn changes_by_an_amount_are_noted_as_such() {
 }
 
 /// A transaction of which the second shard has committed its part, while its proxy died before home did.
-async fn abandoned(second: &mut Conn, end: &str, write: &str) -> String {
+/// What `others` do is there at the same moment, so that no undo comes first.
+async fn abandoned(second: &mut Conn, end: &str, write: &str, others: &[&str]) -> String {
     let gid = format!("0000000000ff00000001{end:0>12}");
     run(
         second,
@@ -221,11 +225,12 @@ async fn abandoned(second: &mut Conn, end: &str, write: &str) -> String {
             "START TRANSACTION",
             write,
             &format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{gid}')"),
-            "COMMIT",
             "SET @shardwright_gid = NULL",
         ],
     )
     .await;
+    run(second, others).await;
+    run(second, &["COMMIT"]).await;
     gid
 }
 
@@ -252,7 +257,7 @@ async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person()
     run(&mut c, &[&insert]).await;
     let value = format!("SELECT v FROM t WHERE id = {b}");
     let write = format!("UPDATE t SET v = 5 WHERE id = {b}");
-    let gid = abandoned(&mut second, "1", &write).await;
+    let gid = abandoned(&mut second, "1", &write, &[]).await;
     // It may not be listed yet, or not any more.
     let until = Instant::now() + Duration::from_secs(20);
     while number(&mut c, &value).await != Some(1) {
@@ -260,10 +265,13 @@ async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person()
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     listed(&mut c, &gid, None).await;
+    let guard = crate::undo::twins::guard_table(&mut second, "t").await;
+    let past_the_guard = [
+        &*format!("DELETE FROM {guard} WHERE gid IS NOT NULL"),
+        &*format!("UPDATE t SET v = 9 WHERE id = {b}"),
+    ];
     for (end, decision, left) in [("2", "UNDO", 1), ("3", "KEEP", 9)] {
-        let gid = abandoned(&mut second, end, &write).await;
-        crate::undo::twins::remove_marks(&mut second, "t").await;
-        run(&mut c, &[&format!("UPDATE t SET v = 9 WHERE id = {b}")]).await;
+        let gid = abandoned(&mut second, end, &write, &past_the_guard).await;
         listed(&mut c, &gid, Some("somebody else has changed v since")).await;
         assert_eq!(
             number(&mut c, &value).await,

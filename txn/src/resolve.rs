@@ -119,7 +119,10 @@ impl Resolution {
             match said {
                 Ok(Decision::Aborted) => {}
                 Ok(Decision::Committed) => return Err(decided(servers, self.gid, "has committed")),
-                Err(_) => return Err(decided(servers, self.gid, "has not said what became of")),
+                Err(why) => {
+                    tracing::warn!(gid = %self.gid, why, "home could not be asked for its decision");
+                    return Err(decided(servers, self.gid, "has not said what became of"));
+                }
             }
         }
         let mut ended = 0;
