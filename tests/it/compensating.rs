@@ -145,7 +145,9 @@ async fn tables_that_cannot_be_undone_are_refused_at_the_statement() {
 
 #[tokio::test]
 async fn tables_change_while_images_of_them_are_kept() {
-    let (mut c, [_, mut second], [a, b]) = session("changes").await;
+    // Its own: nothing can be undone on a shard while a table with images is locked there.
+    let cluster = Cluster::start("changes", 2, &[]);
+    let (mut c, [_, mut second], [a, b]) = session_at(&cluster, "changes").await;
     run(
         &mut c,
         &[&format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)")],
@@ -173,6 +175,7 @@ async fn tables_change_while_images_of_them_are_kept() {
     let left =
         "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_COMMENT LIKE '% changes.%'";
     assert_eq!(number(&mut second, left).await, Some(0));
+    cluster.stop();
 }
 
 #[tokio::test]

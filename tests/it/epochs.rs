@@ -53,7 +53,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
     let mut c = tables(cluster.port).await;
     let reader = connect(cluster.port).await;
     let id = reader.id();
-    let running = long_read(reader, "a", 5).await;
+    let running = long_read(reader, "a", 10).await;
     // Others go on, and so do statements on the table.
     let start = Instant::now();
     c.query_drop("ALTER TABLE b ADD COLUMN v INT")
@@ -66,7 +66,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
         .await
         .unwrap();
     c.query_drop("INSERT INTO a VALUES (2), (3)").await.unwrap();
-    assert!(start.elapsed() < Duration::from_secs(3));
+    assert!(start.elapsed() < Duration::from_secs(7));
     c.query_drop("SET lock_wait_timeout = 1").await.unwrap();
     let (code, text) = error_of(&mut c, "ALTER TABLE a ADD COLUMN v INT").await;
     assert_eq!(code, 1205, "{text}");
@@ -83,7 +83,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
     c.query_drop("ALTER TABLE a ADD COLUMN v INT")
         .await
         .unwrap();
-    assert!(start.elapsed() < Duration::from_secs(10));
+    assert!(start.elapsed() < Duration::from_secs(15));
     let mut reader = running.await.unwrap();
     let row: Option<(i32, Option<i32>)> = reader
         .query_first("SELECT * FROM d.a WHERE id = 1")
@@ -98,7 +98,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
 async fn a_change_that_waits_can_be_killed_and_leaves_nothing() {
     let cluster = Cluster::start("epochs-kill", 1, &[]);
     let mut c = tables(cluster.port).await;
-    let running = long_read(connect(cluster.port).await, "a", 6).await;
+    let running = long_read(connect(cluster.port).await, "a", 10).await;
     for query in [true, false] {
         let mut changing = connect(cluster.port).await;
         let kill = format!(
@@ -106,18 +106,20 @@ async fn a_change_that_waits_can_be_killed_and_leaves_nothing() {
             if query { "QUERY " } else { "" },
             changing.id()
         );
-        let start = Instant::now();
         let change = async {
             changing
                 .query_drop("ALTER TABLE d.a ADD COLUMN v INT")
                 .await
         };
-        let (changed, ()) = tokio::join!(change, async {
-            tokio::time::sleep(Duration::from_millis(300)).await;
-            assert_eq!(jobs(&mut c).await, 1);
+        let (changed, killed) = tokio::join!(change, async {
+            while jobs(&mut c).await == 0 {
+                assert!(!running.is_finished(), "it has no job");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
             c.query_drop(kill).await.unwrap();
+            Instant::now()
         });
-        assert!(changed.is_err() && start.elapsed() < Duration::from_secs(3));
+        assert!(changed.is_err() && killed.elapsed() < Duration::from_secs(3));
         let until = Instant::now() + Duration::from_secs(3);
         while jobs(&mut c).await > 0 {
             assert!(Instant::now() < until, "its job stays");

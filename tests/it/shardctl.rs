@@ -167,8 +167,6 @@ async fn sequences_settings_audit_and_proxies() {
     assert!(who.contains(&"dba") && who.contains(&"root"), "{who:?}");
     let proxies = json(ctl, &["proxy", "list"]);
     assert_eq!(proxies[0]["incarnation"], 1);
-    fine(ctl, &["proxy", "fence", "1", "--yes"]);
-    refused(ctl, &["proxy", "fence", "1", "--yes"], "does not exist");
     assert!(fine(ctl, &["completions", "bash"]).contains("shardctl"));
 }
 
@@ -190,8 +188,8 @@ async fn a_drained_proxy_lets_its_clients_go() {
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
     }
     assert!(get(cluster.admin, "/readyz").contains("drained"));
-    let mut refused = crate::protocol::Raw::connect(cluster.port);
-    assert_eq!(refused.error(), 1053);
+    let mut late = crate::protocol::Raw::connect(cluster.port);
+    assert_eq!(late.error(), 1053);
     busy.query_drop("INSERT INTO d.t VALUES (2)").await.unwrap();
     busy.query_drop("COMMIT").await.unwrap();
     fine(&cluster, &["proxy", "drain", &incarnation, "--undo"]);
@@ -209,6 +207,9 @@ async fn a_drained_proxy_lets_its_clients_go() {
     };
     assert_eq!(rows, [1, 2]);
     drop((busy, idle));
+    let fence = ["proxy", "fence", &incarnation, "--yes"];
+    fine(&cluster, &fence);
+    refused(&cluster, &fence, "does not exist");
     cluster.stop();
 }
 

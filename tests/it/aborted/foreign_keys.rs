@@ -8,13 +8,19 @@ use crate::objects::run;
 use crate::undo::twins::{contents, guard_table};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use tokio::sync::{Mutex, MutexGuard};
 
 /// A transaction whose home is the first shard.
 const AT_HOME: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
 
 /// Two sessions, and one past the proxy to the second shard. There parents 1 and 2 have a child each, in
 /// `kept` and in `goes`. `notes` has no primary key, and so no images.
-async fn family() -> [Conn; 3] {
+///
+/// One test at a time has them: a server makes the triggers of one table after the other, and who waits for
+/// that too long gets 1213.
+async fn family() -> ([Conn; 3], MutexGuard<'static, ()>) {
+    static ALONE: Mutex<()> = Mutex::const_new(());
+    let alone = ALONE.lock().await;
     let [mut a, b] = two_sessions("compensating").await;
     for table in [
         "parent (id INT PRIMARY KEY, name VARCHAR(9) UNIQUE, v INT)",
@@ -38,12 +44,12 @@ async fn family() -> [Conn; 3] {
     ];
     run(&mut a, &rows).await;
     let second = behind(&mut a, 1).await;
-    [a, b, second]
+    ([a, b, second], alone)
 }
 
 /// Each change is in doubt while its write is stopped, and is undone completely.
 async fn stops(cases: &[(&str, &str)]) {
-    let [mut a, mut b, mut second] = family().await;
+    let ([mut a, mut b, mut second], _alone) = family().await;
     let before = contents(&mut second).await;
     for (change, write) in cases {
         // The guard tables are made now: a snapshot that is older cannot use them.
@@ -106,7 +112,7 @@ async fn the_parent_of_a_child_in_doubt_stays() {
 
 #[tokio::test]
 async fn writers_wait_and_go_on_when_home_commits() {
-    let [mut a, mut b, mut second] = family().await;
+    let ([mut a, mut b, mut second], _alone) = family().await;
     for (change, write) in [
         (
             "INSERT INTO parent (id) VALUES (7)",
@@ -141,7 +147,7 @@ async fn writers_wait_and_go_on_when_home_commits() {
 /// No lock is waited for here, and each transaction uses both tables at its first attempt.
 #[tokio::test]
 async fn children_of_one_parent_and_other_parents_do_not_meet() {
-    let [mut a, b, mut second] = family().await;
+    let ([mut a, b, mut second], _alone) = family().await;
     let first = [
         "INSERT INTO parent (id) SELECT id + 10 FROM parent",
         "INSERT INTO parent (id) VALUES (4), (20)",
@@ -183,7 +189,7 @@ async fn children_of_one_parent_and_other_parents_do_not_meet() {
 
 #[tokio::test]
 async fn related_tables_can_be_locked_and_changed() {
-    let [mut a, mut b, mut second] = family().await;
+    let ([mut a, mut b, mut second], _alone) = family().await;
     let change = [&AT_HOME[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
     run(&mut a, &change).await;
     let writes = [
@@ -213,7 +219,7 @@ async fn related_tables_can_be_locked_and_changed() {
 
 #[tokio::test]
 async fn triggers_that_have_lost_a_column_or_their_guard_table_stop_no_write() {
-    let [mut a, _, mut second] = family().await;
+    let ([mut a, _, mut second], _alone) = family().await;
     let change = [&AT_HOME[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
     run(&mut a, &change).await;
     let guard = guard_table(&mut second, "kept").await;
@@ -228,7 +234,7 @@ async fn triggers_that_have_lost_a_column_or_their_guard_table_stop_no_write() {
 
 #[tokio::test]
 async fn children_share_the_mark_of_their_parent() {
-    let [mut a, mut b, mut second] = family().await;
+    let ([mut a, mut b, mut second], _alone) = family().await;
     let new = ["INSERT INTO parent (id) VALUES (7)"];
     run(&mut a, &[&AT_HOME[..], &new].concat()).await;
     let gid: Option<String> = a.query_first("SELECT @@shardwright_gid").await.unwrap();
@@ -254,7 +260,7 @@ async fn children_share_the_mark_of_their_parent() {
 /// The parent's proxy died right after its COMMIT, and there is always a child that shares its mark.
 #[tokio::test]
 async fn the_sweep_waits_its_turn_for_the_mark_of_a_parent() {
-    let [mut a, _, mut second] = family().await;
+    let ([mut a, _, mut second], _alone) = family().await;
     let change = [&AT_HOME[..], &["UPDATE parent SET v = 1", "ROLLBACK"]].concat();
     run(&mut a, &change).await;
     let (gid, mut child) = ("0000000000FF00000001000000000007", behind(&mut a, 1).await);
