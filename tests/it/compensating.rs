@@ -94,7 +94,7 @@ async fn a_transaction_commits_everywhere_and_leaves_nothing_behind() {
 
 #[tokio::test]
 async fn what_home_refuses_is_undone_on_the_others() {
-    // Its own: home is read-only for a moment, for everybody.
+    // Its own: home is read-only for a moment, for all sessions.
     let cluster = Cluster::start("refused", 2, &[]);
     let (mut c, [mut home, mut second], [a, b]) = session_at(&cluster, "refused").await;
     run(

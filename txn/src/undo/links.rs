@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What the mark of a new parent ends with. Those who search for it have their fences on either side.
 pub(super) const NEW_PARENT: &str = "x'0200000000000000'";
 /// A column, a right or the guard table is gone: a table has changed while the trigger was made, or somebody
-/// has dropped the images. Writes go on, and the next transaction beside its home mends it.
+/// has dropped the images. Writes go on, and the next transaction beside its home fixes it.
 const OUTDATED: &str = "1054, 1142, 1146";
 /// An alias for reads. Under a name by which a trigger also writes a table, all its locks are exclusive.
 const SHARED: &str = "shared";
