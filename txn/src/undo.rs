@@ -16,6 +16,7 @@ pub mod driver;
 mod entry;
 pub mod finish;
 mod guard;
+mod imaged;
 mod links;
 pub mod marks;
 mod name;
@@ -29,6 +30,7 @@ mod table;
 mod triggers;
 
 pub use compensation::{Compensation, Others, UndoAnswer, UndoStep, Undone};
+pub use imaged::Imaged;
 pub use name::is_of_undo;
 pub use obstacle::NotUndoable;
 pub use related::IsAtRest;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use txn::undo::driver;
 use txn::undo::needed;
 use txn::undo::setup::{self, Kept};
-use txn::undo::{Compensation, Others, UndoAnswer, UndoStep, Undone};
+use txn::undo::{Compensation, Imaged, Others, UndoAnswer, UndoStep, Undone};
 
 const SETUP: [&str; 3] = [
     "CREATE TABLE t (id INT PRIMARY KEY, v INT)",
@@ -92,6 +92,43 @@ async fn of_two_attempts_at_once_one_undoes() {
     // The other one found it busy, or done.
     assert_eq!(twins.undo().await, Undone::Settled);
     twins.is_as_if_never().await;
+    twins.end().await;
+}
+
+#[tokio::test]
+async fn only_the_tables_of_the_transaction_are_read() {
+    let mut twins = Twins::new(mariadb(), &SETUP).await;
+    twins.transaction(&WRITES[..1]).await;
+    let mut conn = twins.account.manager().await;
+    // Where a table of another test goes just then, those beside it are read too.
+    let mut counts = Vec::new();
+    while counts.last() != Some(&1) {
+        assert!(counts.len() < 20, "{counts:?}");
+        let found = Imaged::of(&mut conn, &twins.gid).await;
+        counts.push(found.map_or(0, |found| found.tables.len()));
+    }
+    twins.undo_all().await;
+    twins.end().await;
+}
+
+#[tokio::test]
+async fn images_of_an_unknown_table_are_not_passed_over() {
+    let mut twins = Twins::new(mariadb(), &SETUP).await;
+    twins.transaction(&WRITES).await;
+    let images = twins.tables[0].name().to_string();
+    let before = contents(&mut twins.kept).await;
+    let sql = format!(
+        "SELECT TABLE_COMMENT FROM information_schema.TABLES \
+         WHERE CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) = '{images}' AND TABLE_SCHEMA = 'shardwright_sys'"
+    );
+    let noted: String = twins.kept.query_first(sql).await.unwrap().unwrap();
+    let note = |comment: &str| format!("ALTER TABLE {images} COMMENT '{comment}'");
+    twins.kept.query_drop(note("")).await.unwrap();
+    let outcome = twins.undo().await;
+    assert!(matches!(outcome, Undone::Blocked { .. }), "{outcome:?}");
+    assert_eq!(contents(&mut twins.kept).await, before);
+    twins.kept.query_drop(note(&noted)).await.unwrap();
+    twins.undo_all().await;
     twins.end().await;
 }
 

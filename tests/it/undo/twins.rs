@@ -9,9 +9,9 @@ use shard::{ConnClass, Login, ServerConn, Timeouts};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use txn::undo::driver;
+use txn::undo::driver::{self, Undoing};
 use txn::undo::setup::{self, Kept};
-use txn::undo::{Others, UndoTable, Undone};
+use txn::undo::{Imaged, Others, UndoTable, Undone};
 
 /// For how long images are kept.
 pub const KEPT: Duration = Duration::from_secs(600);
@@ -29,9 +29,8 @@ impl Account<'_> {
         connect_as(self.port, self.user, self.password).await
     }
 
-    /// As the proxies use it.
-    pub async fn manager(&self) -> ServerConn {
-        let login = Login {
+    pub fn login(&self) -> Login {
+        Login {
             shard: "undo".into(),
             host: "127.0.0.1".into(),
             port: self.port,
@@ -41,7 +40,12 @@ impl Account<'_> {
             accounts: None,
             tls: None,
             timeouts: Timeouts::connecting_within(Duration::from_secs(10)),
-        };
+        }
+    }
+
+    /// As the proxies use it.
+    pub async fn manager(&self) -> ServerConn {
+        let login = self.login();
         let conn = ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await;
         let mut conn = conn.unwrap();
         driver::settle(&mut conn).await.unwrap();
@@ -181,7 +185,7 @@ impl<'a> Twins<'a> {
                 .await;
             }
         }
-        let all = setup::tables(&mut conn).await.unwrap().tables;
+        let all = Imaged::all(&mut conn).await.unwrap().tables;
         let of_this = |t: &UndoTable| t.table().database == database;
         self.tables = all.into_iter().filter(of_this).collect();
         assert_eq!(self.tables.len(), infos.len());
@@ -236,9 +240,8 @@ impl<'a> Twins<'a> {
 
     /// Undoes the transaction.
     pub async fn undo(&mut self) -> Undone {
-        let mut conn = self.account.manager().await;
-        let outcome = driver::undo(&mut conn, self.gid, self.tables.clone(), Others::Stay).await;
-        outcome.unwrap()
+        let mut undoing = Undoing::open(&self.account.login()).await.unwrap();
+        undoing.undo(self.gid, Others::Stay).await.unwrap()
     }
 
     /// Undoes the transaction completely: nothing of it is left.

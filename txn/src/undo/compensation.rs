@@ -9,7 +9,7 @@
 use super::entry::{Change, Entry, Fate, Restore, Standing};
 use super::marks::NO_SUCH_TABLE;
 use super::name::PROVISIONAL;
-use super::statements::{list, span};
+use super::statements::{list, lock_branch, span};
 use super::table::{UndoTable, forget, literal};
 use catalog::TableName;
 use std::fmt::{Display, Formatter};
@@ -137,8 +137,8 @@ pub struct Compensation {
 }
 
 impl Compensation {
-    /// Begins an attempt: what it is, and the first thing to run. `tables` are all tables of the shard that
-    /// have an undo table.
+    /// Begins an attempt: what it is, and the first thing to run. `tables` are at least those in which
+    /// the transaction has images or marks.
     pub fn begin(
         gid: [u8; 16],
         tables: Rc<[UndoTable]>,
@@ -168,13 +168,7 @@ impl Compensation {
                 self.forget(i + 1)
             }
             (at, UndoAnswer::Refused { code, message }) => self.refused(&at, code, message),
-            (At::Begin, UndoAnswer::Done) => {
-                let gid = literal(&self.gid);
-                // Another proxy may hold it until home answers.
-                let sql =
-                    format!("SELECT 1 FROM {PROVISIONAL} WHERE gid = {gid} FOR UPDATE NOWAIT");
-                self.run(At::Branch, sql)
-            }
+            (At::Begin, UndoAnswer::Done) => self.run(At::Branch, lock_branch(&self.gid)),
             (At::Branch, UndoAnswer::Rows(rows)) => match rows.is_empty() {
                 true => self.give_up(Undone::Settled),
                 false => self.list(),

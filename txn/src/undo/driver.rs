@@ -2,9 +2,10 @@
 
 use super::marks::{self, NO_SUCH_TABLE, UNDONE};
 use super::name::{PROVISIONAL, undo_table};
-use super::setup::{self, Imaged, undo_tables};
+use super::setup::undo_tables;
+use super::statements::lock_branch;
 use super::table::{forget, literal};
-use super::{Compensation, Others, SESSION, UndoAnswer, UndoStep, UndoTable, Undone};
+use super::{Compensation, Imaged, Others, SESSION, UndoAnswer, UndoStep, UndoTable, Undone};
 use catalog::TableName;
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ident::quote_string;
@@ -129,31 +130,23 @@ impl Held {
     }
 }
 
-/// A connection that ends provisional branches, and the tables of which its shard has images.
+/// A connection that ends provisional branches.
 pub struct Undoing {
     conn: ServerConn,
-    tables: Rc<[UndoTable]>,
-    /// Undo tables that do not fit their tables any more.
-    changed: Vec<(String, TableName)>,
 }
 
 impl Undoing {
     /// Connects to a shard.
     pub async fn open(login: &Login) -> Result<Self, ShardError> {
-        let mut conn = connect(login).await?;
-        let Imaged { tables, changed } = setup::tables(&mut conn).await?;
-        Ok(Self {
-            conn,
-            tables: tables.into(),
-            changed,
-        })
+        let conn = connect(login).await?;
+        Ok(Self { conn })
     }
 
     /// Undoes a transaction; what is in the way is noted with it.
     pub async fn undo(&mut self, gid: [u8; 16], others: Others) -> Result<Undone, ShardError> {
-        let outcome = match self.changed_since(&gid).await? {
-            Some(blocked) => blocked,
-            None => undo(&mut self.conn, gid, self.tables.clone(), others).await?,
+        let outcome = match self.tables_of(&gid).await? {
+            Ok(tables) => undo(&mut self.conn, gid, tables, others).await?,
+            Err(outcome) => outcome,
         };
         if let Undone::Blocked { .. } = &outcome {
             let why = outcome.to_string();
@@ -170,19 +163,45 @@ impl Undoing {
 
     /// Undoes a transaction, but leaves the last step until it is known whether it stays.
     pub(crate) async fn hold(mut self, gid: [u8; 16]) -> Result<Option<Held>, ShardError> {
-        if is_decided(&mut self.conn, &gid).await? || self.changed_since(&gid).await?.is_some() {
+        if is_decided(&mut self.conn, &gid).await? {
             return Ok(None);
         }
+        let Ok(tables) = self.tables_of(&gid).await? else {
+            return Ok(None);
+        };
         marks::give_word(&mut self.conn, UNDONE, (&[gid], &[])).await?;
-        let (mut attempt, step) = Compensation::begin(gid, self.tables.clone(), Others::Stay);
+        let (mut attempt, step) = Compensation::begin(gid, tables, Others::Stay);
         let ended = go_on(&mut self.conn, &mut attempt, step).await?;
         let conn = self.conn;
         Ok(ended.is_none().then_some(Held { conn, gid, attempt }))
     }
 
+    /// The tables in which a transaction is to be undone, or how the attempt ends without beginning.
+    async fn tables_of(
+        &mut self,
+        gid: &[u8; 16],
+    ) -> Result<Result<Rc<[UndoTable]>, Undone>, ShardError> {
+        // First: of a COMMIT that is still on its way no image would be seen, and nothing be undone.
+        match run(&mut self.conn, &lock_branch(gid)).await? {
+            UndoAnswer::Rows(rows) if rows.is_empty() => return Ok(Err(Undone::Settled)),
+            UndoAnswer::Refused { message, .. } => return Ok(Err(Undone::Again(message))),
+            UndoAnswer::Rows(_) | UndoAnswer::Done => {}
+        }
+        let Imaged { tables, changed } = match Imaged::of(&mut self.conn, gid).await {
+            Err(ShardError::Server { err, .. }) => return Ok(Err(Undone::Again(err.message))),
+            found => found?,
+        };
+        let blocked = self.changed_since(gid, &changed).await?;
+        Ok(blocked.map_or(Ok(tables.into()), Err))
+    }
+
     /// A table that the transaction changed, and that has another structure by now.
-    async fn changed_since(&mut self, gid: &[u8; 16]) -> Result<Option<Undone>, ShardError> {
-        for (images, table) in &self.changed {
+    async fn changed_since(
+        &mut self,
+        gid: &[u8; 16],
+        changed: &[(String, TableName)],
+    ) -> Result<Option<Undone>, ShardError> {
+        for (images, table) in changed {
             let sql = format!(
                 "SELECT COUNT(*) FROM {images} WHERE undo_gid = {}",
                 literal(gid)

@@ -229,7 +229,10 @@ fn or_why(done: Result<Kept, ShardError>) -> Result<Kept, ShardError> {
     }
 }
 
-async fn texts(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
+pub(super) async fn texts(
+    conn: &mut ServerConn,
+    sql: &str,
+) -> Result<Vec<Vec<String>>, ShardError> {
     let answer = conn.run(sql).await?;
     answer.text_rows().map_err(|e| conn.broken(e))
 }
@@ -270,7 +273,7 @@ async fn triggers(
 }
 
 /// A table as the server has it, to be undone.
-async fn read(
+pub(super) async fn read(
     conn: &mut ServerConn,
     table: &TableName,
 ) -> Result<Option<Result<UndoTable, NotUndoable>>, ShardError> {
@@ -375,29 +378,4 @@ pub(super) async fn undo_tables(
 /// True if images are kept of any table of the shard.
 pub async fn has_undo_tables(conn: &mut ServerConn) -> Result<bool, ShardError> {
     Ok(!undo_tables(conn).await?.is_empty())
-}
-
-/// Tables of a shard of which there may be images.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Imaged {
-    /// Those that can be undone.
-    pub tables: Vec<UndoTable>,
-    /// Undo tables whose tables have another definition by now, or are gone. While nobody changes them
-    /// behind the proxies, none of these has images that are needed.
-    pub changed: Vec<(String, TableName)>,
-}
-
-/// Every table of the shard of which there may be images.
-pub async fn tables(conn: &mut ServerConn) -> Result<Imaged, ShardError> {
-    let mut found = Imaged::default();
-    for (name, comment) in undo_tables(conn).await? {
-        let Some(table) = UndoTable::noted(&comment) else {
-            continue;
-        };
-        match read(conn, &table).await? {
-            Some(Ok(undo)) if undo.has_shape(&comment) => found.tables.push(undo),
-            _ => found.changed.push((name, table)),
-        }
-    }
-    Ok(found)
 }

@@ -2,9 +2,17 @@
 
 use super::column;
 use super::entry::{Change, Entry, Restore};
+use super::name::PROVISIONAL;
 use super::table::{UndoTable, literal};
 use sql::ident::{quote_name, quote_qualified};
 use std::ops::RangeInclusive;
+
+/// Locks the row that says that a branch may be undone, if it is there. It does not wait: another proxy may
+/// hold it until home answers.
+pub(super) fn lock_branch(gid: &[u8; 16]) -> String {
+    let gid = literal(gid);
+    format!("SELECT 1 FROM {PROVISIONAL} WHERE gid = {gid} FOR UPDATE NOWAIT")
+}
 
 /// The latest changes of a transaction below `below`, in whatever tables, latest first.
 pub(super) fn list(tables: &[UndoTable], gid: &[u8; 16], below: Option<u64>, max: usize) -> String {
