@@ -219,7 +219,8 @@ UPDATE u SET v = 1000 ORDER BY id LIMIT 2
 SAVEPOINT one
 DELETE FROM u WHERE id IN (SELECT id FROM u) ORDER BY id LIMIT 3
 DELETE FROM u ORDER BY id LIMIT 3
-INSERT INTO u SELECT id, 1, 1 FROM u
+-- one duplicate: which of several a server meets first depends on its plan
+INSERT INTO u SELECT IF(id = 4995, id, id + 20000), 1, 1 FROM u
 sorted: SELECT * FROM u
 ROLLBACK TO one
 sorted: SELECT * FROM u
