@@ -2,11 +2,11 @@
 # What do reads over several shards cost? A table of 2 x N rows over two shards, and the same rows on one server;
 # each statement on both in turn, one client, rows taken in full. Prints the median of each and their ratio.
 #
-#   benches/merge.sh [rounds, default 7] [rows per shard, default 100000]
+#   [BIN=target/release] benches/merge.sh [rounds, default 7] [rows per shard, default 100000]
 set -euo pipefail
 rounds=${1:-7} rows=$(( ${2:-100000} * 2 ))
 cd "$(dirname "$0")/.."
-bin=$PWD/target/release/shardwright
+bin=$(realpath "${BIN:-target/release}")/shardwright
 dir=$(mktemp -d)
 port=24107 admin=24180
 trap 'for q in two one; do "$bin" quickstart --stop --dir "$dir/$q" >/dev/null || true; done; rm -rf "$dir"' EXIT
@@ -39,12 +39,14 @@ for side in one two; do
   sed 's/INSERT INTO t/INSERT INTO k/' "$dir/rows.sql" | $side b
 done
 for side in one two; do $side b -e "SELECT COUNT(*), SUM(v) FROM t" -N; done
-seconds() { # side statement: one execution, in seconds
-  local from to
-  from=$(date +%s.%N)
-  $1 b -N --quick -e "$2" >/dev/null
-  to=$(date +%s.%N)
-  awk -v a="$from" -v b="$to" 'BEGIN { printf "%.4f\n", b - a }'
+# Short statements are repeated in one client, whose start varies by more than they differ.
+seconds() { # side statement [times]: one execution, in seconds, without that start
+  local times=${3:-1} from to text idle=idle_$1
+  text=$(for _ in $(seq "$times"); do echo "$2;"; done)
+  from=$EPOCHREALTIME
+  $1 b -N --quick -e "$text" >/dev/null
+  to=$EPOCHREALTIME
+  awk -v a="$from" -v b="$to" -v idle="${!idle:-0}" -v n="$times" 'BEGIN { printf "%.5f\n", (b - a - idle) / n }'
 }
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 idle_one=$(for _ in $(seq "$rounds"); do seconds one "SELECT 1"; done | median)
@@ -56,16 +58,17 @@ before=$(peak)
 printf '%-62s %9s %9s %6s %9s\n' statement "one ms" "two ms" ratio "proxy CPU"
 while read -r statement; do
   a=() b=()
-  seconds one "$statement" >/dev/null; seconds two "$statement" >/dev/null
+  seconds two "$statement" >/dev/null
+  times=$(seconds one "$statement" | awk '{ print int(0.4 / $1) + 1 }')
   start=$(cpu)
   for _ in $(seq "$rounds"); do
-    a+=("$(seconds one "$statement")")
-    b+=("$(seconds two "$statement")")
+    a+=("$(seconds one "$statement" "$times")")
+    b+=("$(seconds two "$statement" "$times")")
   done
   end=$(cpu)
   x=$(printf '%s\n' "${a[@]}" | median) y=$(printf '%s\n' "${b[@]}" | median)
-  awk -v s="$statement" -v x="$x" -v y="$y" -v i="$idle_one" -v j="$idle_two" -v c="$start" -v d="$end" -v n="$rounds" \
-    'BEGIN { printf "%-62s %9.1f %9.1f %6.2f %6.1f ms\n", s, (x - i) * 1000, (y - j) * 1000, (y - j) / (x - i), (d - c) / n * 1000 }'
+  awk -v s="$statement" -v x="$x" -v y="$y" -v c="$start" -v d="$end" -v n=$((rounds * times)) \
+    'BEGIN { printf "%-62s %9.1f %9.1f %6.2f %6.1f ms\n", s, x * 1000, y * 1000, y / x, (d - c) / n * 1000 }'
 done <<'SQL'
 SELECT COUNT(*), SUM(v) FROM t
 SELECT * FROM t ORDER BY v LIMIT 10
@@ -78,6 +81,7 @@ SELECT DISTINCT g FROM t
 SELECT COUNT(DISTINCT g) FROM t
 SELECT COUNT(DISTINCT g) FROM t WHERE v < 10000000
 SELECT STD(v) FROM t
+SELECT g, GROUP_CONCAT(id ORDER BY v) FROM t GROUP BY g
 SELECT COUNT(*) FROM t WHERE v > (SELECT AVG(v) FROM t)
 SELECT id, RANK() OVER (ORDER BY v) FROM t
 SELECT id, RANK() OVER (PARTITION BY g ORDER BY v) FROM k

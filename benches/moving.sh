@@ -1,4 +1,4 @@
-# What benches/reshard.sh and benches/grow.sh share; they set $port and $admin, and source this.
+# What benches/reshard.sh, grow.sh and scale.sh share; they set $port and $admin, and source this.
 cd "$(dirname "$0")/.."
 bin=$(realpath "${BIN:-target/release}")
 dir=$(mktemp -d)

@@ -66,6 +66,13 @@ start_load oltp_read_write oltp_read_write --mysql-db=small --table-size=$small 
 start_load transfers benches/transfer.lua --mysql-db=bank --db-ps-mode=disable --threads=2 \
   --left="$(ids_on s1)" --right="$(ids_on s2)"
 start_load "updates of a table that stays" oltp_update_non_index --mysql-db=stays --table-size=$small
+# What the servers and their disk do to all their clients shows without a proxy too.
+for shard in s1 s2 s3; do
+  sql "CREATE DATABASE direct" "$(port_of $shard)"
+  quietly "${sysbench[@]}" oltp_read_write --mysql-port="$(port_of $shard)" --mysql-db=direct --table-size=$small prepare
+done
+start_load "updates straight on the servers" oltp_update_non_index --mysql-db=direct --table-size=$small \
+  --mysql-port="$(port_of s1),$(port_of s2),$(port_of s3)" --threads=3 --rate=300
 on='HASH (id) ON (s2, s3)'
 for _ in $(seq $(((switches + 1) / 2))); do
   quietly ctl reshard start --rule small.sbtest1 "$on" --rule bank.account "$on" --auto --wait
@@ -79,7 +86,9 @@ given_up=$(ctl audit --limit 10000 | grep -c 'has given up an attempt' || true)
 sort -n "$dir/pauses" | awk -v given_up="$given_up" '{ ms[NR] = $1 } END {
   printf "%d switches: statements waited p50 %d ms, p99 %d ms; %d attempts were given up\n",
     NR, ms[int(NR * 0.5) + 1], ms[int(NR * 0.99) + 1], given_up }'
-for load in oltp_read_write transfers "updates of a table that stays"; do end_load "$load"; done
+for load in oltp_read_write transfers "updates of a table that stays" "updates straight on the servers"; do
+  end_load "$load"
+done
 total=$(sql "SELECT SUM(balance) FROM bank.account") count=$(sql "SELECT COUNT(*) FROM small.sbtest1")
 [ "$total $count" = "1000000 $small" ] || { echo "money or rows were made or lost: $total, $count"; exit 1; }
 echo "no money and no row was made or lost"

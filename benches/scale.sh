@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
 # Do writes grow with the shards? Each shard's server gets the same small part of a CPU, so that few cores show it:
-# oltp_insert on 1, 2 and 3 shards, grown by redistribution, beside the same servers without a proxy.
+# oltp_insert on 1, 2 and 3 shards, grown by redistribution, beside the same servers without a proxy; and transactions
+# of two inserts, which mostly cross shards. All take turns in each round, since a machine's speed drifts by more than
+# what is to be measured; figures are medians of the rounds.
 #
-#   benches/scale.sh [-p percent of a CPU for each server] [-s seconds] [-c clients for each shard]
+#   [BIN=target/release] benches/scale.sh [-p percent of a CPU for each server] [-s seconds] [-r rounds] [-c clients for each shard]
 #
-# Needs: root, mariadb-server, sysbench, python3, target/release/{shardwright,shardctl}. Everything on loopback.
+# Needs: root, mariadb-server, sysbench, $BIN/{shardwright,shardctl}. Everything on loopback.
 set -euo pipefail
-percent=15 seconds=15 clients=24
-while getopts p:s:c: o; do case $o in
-  p) percent=$OPTARG ;; s) seconds=$OPTARG ;; c) clients=$OPTARG ;;
+percent=15 seconds=3 rounds=9 clients=24
+while getopts p:s:r:c: o; do case $o in
+  p) percent=$OPTARG ;; s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; c) clients=$OPTARG ;;
   *) exit 2 ;; esac; done
-cd "$(dirname "$0")/.."
-bin=$PWD/target/release
-dir=$(mktemp -d)
 port=23307 admin=23080
+source "$(dirname "$0")/moving.sh"
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then cgroups=/sys/fs/cgroup; else cgroups=/sys/fs/cgroup/cpu; fi
 # Gives a process so many percent of one CPU, in short periods, so that its pauses are short.
 cap() {
@@ -35,45 +35,65 @@ free() {
   while read -r p; do echo "$p" >"$cgroups/cgroup.procs" || true; done <"$group/cgroup.procs"
   rmdir "$group" || true
 }
-stop() {
-  for n in 1 2 3; do free s$n; done
-  "$bin/shardwright" quickstart --stop --dir "$dir/q" >/dev/null || true
-  rm -rf "$dir"
+trap 'for n in 1 2 3; do free s$n; done; stop' EXIT
+
+quietly quickstart --shards 1 --mysql-port $port --admin-port $admin --no-demo --detach
+bench() { # test, port, database, clients, command
+  sysbench "$1" --mysql-host=127.0.0.1 --mysql-port="$2" --mysql-user=root --mysql-db="$3" --tables=1 \
+    --table-size=1000 --threads="$4" --time="$seconds" "$5"
 }
-trap stop EXIT
-"$bin/shardwright" quickstart --shards 1 --dir "$dir/q" --mysql-port $port --admin-port $admin --no-demo --detach >/dev/null
-ctl() { "$bin/shardctl" --endpoint 127.0.0.1:$admin "$@"; }
-sql() { mariadb --no-defaults -h127.0.0.1 -uroot -P"${2:-$port}" -e "$1"; }
-# port, database, clients, what
-bench() {
-  sysbench oltp_insert --mysql-host=127.0.0.1 --mysql-port="$1" --mysql-user=root --mysql-db="$2" --tables=1 \
-    --table-size=1000 --threads="$3" --time="$seconds" "$4"
-}
-rate() { awk '/transactions:/ { gsub(/\(/, "", $3); print $3 }' "$1"; }
-sql "CREATE DATABASE sbtest"
-sql "CREATE SHARDING RULE FOR sbtest.sbtest1 HASH (id)"
-bench $port sbtest 1 prepare >/dev/null
-printf '%-8s %18s %8s %18s %8s %8s\n' shards 'through the proxy' factor 'servers alone' factor ratio
-first= alone=
+rate() { awk '/transactions:/ { gsub(/\(/, "", $3); sum += $3 } END { print sum }'; }
+
+# Each table begins on the first shard. Those of `inserts` get no triggers of mode compensating by `pairs`.
+for db in {inserts,pairs}{1,2,3}; do
+  sql "CREATE DATABASE $db; CREATE SHARDING RULE FOR $db.sbtest1 HASH (id) ON (s1)"
+  quietly bench oltp_insert $port "$db" 1 prepare
+done
+quietly "$bin/shardwright" quickstart --add-shards 2 --dir "$dir/q" --admin-port $admin
+for n in 2 3; do
+  on="HASH (id) ON ($(seq -s, -f 's%g' $n))"
+  quietly ctl reshard start --rule inserts$n.sbtest1 "$on" --rule pairs$n.sbtest1 "$on" --auto --wait
+  quietly ctl reshard finish "$(ctl reshard status --output json | field job)" --yes
+  wait_until is_over
+done
 for n in 1 2 3; do
-  if [ $n -gt 1 ]; then
-    "$bin/shardwright" quickstart --add-shards 1 --dir "$dir/q" --admin-port $admin >/dev/null
-    ctl reshard start --spread --auto --wait >/dev/null 2>&1
-    for job in $(ctl --output json reshard status | python3 -c 'import json, sys
-for r in json.load(sys.stdin): print(r["job"])'); do ctl reshard finish "$job" --yes >/dev/null 2>&1 || true; done
-    while [ "$(ctl --output json reshard status)" != "[]" ]; do sleep 0.2; done
-  fi
-  server=$(cat "$dir/q/shards/s$n/port")
-  sql "CREATE DATABASE alone" "$server"
-  bench "$server" alone 1 prepare >/dev/null
-  for i in $(seq $n); do cap s$i "$(cat "$dir/q/shards/s$i/pid")" "$percent"; done
-  bench $port sbtest $((clients * n)) run >"$dir/proxy"
-  for i in $(seq $n); do bench "$(cat "$dir/q/shards/s$i/port")" alone "$clients" run >"$dir/alone$i" & done
+  for i in $(seq $n); do
+    sql "CREATE DATABASE alone$n" "$(port_of "s$i")"
+    quietly bench oltp_insert "$(port_of "s$i")" alone$n 1 prepare
+  done
+  cap s$n "$(cat "$dir/q/shards/s$n/pid")" "$percent"
+done
+
+inserts() { bench oltp_insert $port "inserts$1" $((clients * $1)) run | rate; }
+pairs() { bench benches/two_inserts.lua $port "pairs$1" $((clients * $1)) run | rate; }
+alone() {
+  for i in $(seq "$1"); do bench oltp_insert "$(port_of "s$i")" "alone$1" "$clients" run >"$dir/alone$i" & done
   wait
-  for i in $(seq $n); do free s$i; done
-  through=$(rate "$dir/proxy")
-  direct=$(for i in $(seq $n); do rate "$dir/alone$i"; done | awk '{ s += $1 } END { print s }')
-  first=${first:-$through} alone=${alone:-$direct}
-  echo "$n $through $first $direct $alone" |
-    awk '{ a = $2 / $3; b = $4 / $5; printf "%-8s %14.0f/s %10.2f %14.0f/s %10.2f %8.2f\n", $1, $2, a, $4, b, a / b }'
+  for i in $(seq "$1"); do cat "$dir/alone$i"; done | rate
+}
+for round in $(seq "$rounds"); do
+  for n in 1 2 3; do
+    [ $((round % 2)) = 0 ] && order="inserts alone" || order="alone inserts"
+    for kind in $order; do echo "$round $kind $n $($kind $n)"; done
+  done
+done >"$dir/rates"
+# Last: a server has their rows to clear away afterwards.
+for round in $(seq $(((rounds + 2) / 3))); do
+  for n in 1 2 3; do echo "$round pairs $n $(pairs $n)"; done
+done >>"$dir/rates"
+
+# The median of an expression in rate(kind, shards) over the rounds that have a kind.
+median() { # kind, expression
+  awk -v of="$1" '{ rates[$1, $2, $3] = $4; if ($2 == of) last = $1 }
+    function rate(kind, n) { return rates[round, kind, n] }
+    function factor(kind, n) { return rate(kind, n) / rate(kind, 1) }
+    END { for (round = 1; round <= last; round++) print '"$2"' }' "$dir/rates" |
+    sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'
+}
+printf '%-6s %18s %7s %14s %7s %6s %14s %7s\n' shards 'through the proxy' factor 'servers alone' factor ratio 'two inserts' factor
+for n in 1 2 3; do
+  figures() { median "$1" "rate(of, $n)"; median "$1" "factor(of, $n)"; }
+  ratio=$(median alone "factor(\"inserts\", $n) / factor(of, $n)")
+  # shellcheck disable=SC2046
+  printf '%-6s %16.0f/s %7.2f %12.0f/s %7.2f %6.2f %12.0f/s %7.2f\n' $n $(figures inserts) $(figures alone) "$ratio" $(figures pairs)
 done
