@@ -56,12 +56,13 @@ impl Cluster {
 
     /// True if each shard of the catalog can be used here.
     fn has_shards(&self) -> bool {
-        let (catalog, handles) = (self.catalog(), self.shards.all());
+        let catalog = self.catalog();
         let is_here = |s: &catalog::Shard| {
-            let login = handles.get(&s.name).map(|h| &h.login);
+            let login = self.shards.shard_or_guest(&s.name).map(|h| h.login);
             login.is_some_and(|l| (&*l.host, l.port) == s.primary().address())
         };
-        catalog.shards.values().all(is_here)
+        let mut all = catalog.shards.values().chain(catalog.guests.values());
+        all.all(is_here)
     }
 
     /// Waits until everybody works by an epoch and no statement on the tables by an older one; for statements

@@ -122,6 +122,9 @@ fn check_names(catalog: &Catalog, wanted: &Wanted) -> Result<(), MetaError> {
             name.database, name.database
         )));
     }
+    if rule::guest_named(catalog, &wanted.rule.by).is_some() {
+        return Ok(());
+    }
     let checked = rule::check_shard_names(catalog, &wanted.rule.by);
     checked.map_err(|e| refused(e.to_string()))
 }
@@ -130,7 +133,7 @@ fn check_names(catalog: &Catalog, wanted: &Wanted) -> Result<(), MetaError> {
 fn parts(cluster: &Cluster, catalog: &Catalog, wanted: &Wanted) -> Result<Vec<Part>, MetaError> {
     let ids = match &wanted.rule.by {
         ShardBy::Single { shard: Some(name) } => catalog
-            .shard_named(name)
+            .server_named(name)
             .map(|s| s.id)
             .into_iter()
             .collect(),
@@ -140,10 +143,9 @@ fn parts(cluster: &Cluster, catalog: &Catalog, wanted: &Wanted) -> Result<Vec<Pa
         }
         _ => catalog.shard_ids(),
     };
-    let handles = cluster.shards.all();
     let part = |id: ShardId| {
         let name = catalog.shard_name(id).to_string();
-        let handle = handles.get(&name);
+        let handle = cluster.shards.shard_or_guest(&name);
         let handle = handle.ok_or_else(|| refused(format!("no account for shard {name}")))?;
         let login = handle.strongest().clone();
         Ok(Part { id, name, login })

@@ -92,6 +92,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         out.push(Finding::ok("schema", text));
     }
     out.extend(drifted);
+    out.extend(crate::guests::inspect(cluster).await);
     for job in catalog.jobs.values() {
         let text = format!(
             "DDL job {} is not finished: {}",

@@ -10,6 +10,7 @@ mod cluster;
 mod definers;
 mod drift;
 mod gauges;
+mod guests;
 mod health;
 mod import;
 mod inspect;

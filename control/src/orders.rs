@@ -10,7 +10,7 @@ use crate::visits::Visits;
 use crate::{Cluster, ShardConfig, reshard};
 use admin_types::order::{Order, OrderReply, OrderRequest};
 use admin_types::report::{Report, Severity};
-use admin_types::reshard::{LimitChange, ReshardWhat, TableRule};
+use admin_types::reshard::{GuestChoices, LimitChange, ReshardWhat, TableRule};
 use admin_types::sequence::draws_ids;
 use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
@@ -36,6 +36,13 @@ fn invalid(why: impl Into<String>) -> MetaError {
 fn reshard_step(job: u64, step: ReshardStep) -> Change {
     let (job, driver) = (JobId(job), 0);
     Change::Catalog(Command::Reshard { job, driver, step })
+}
+
+fn put_server((name, host, port): (String, String, u16), is_guest: bool) -> Change {
+    Change::Catalog(match is_guest {
+        true => Command::PutGuest { name, host, port },
+        false => Command::PutShard { name, host, port },
+    })
 }
 
 /// A shard's name stands in rules and in file names.
@@ -166,6 +173,7 @@ impl Orders {
                 host,
                 port,
                 force: true,
+                guest: false,
             } if self.cluster.catalog().shard_named(name).is_some() => {
                 Some((name.clone(), host.clone(), *port))
             }
@@ -222,12 +230,45 @@ impl Orders {
                 };
                 self.visits.resolve(ending).await
             }
-            Order::Reshard { what, auto, limits } => {
-                let wanted = self.reshard(who, (what, auto, limits), (dry_run, expected_epoch))?;
+            Order::Reshard {
+                what: ReshardWhat::Remove { shard: name },
+                ..
+            } if self.cluster.catalog().guest_named(&name).is_some() => {
+                self.remove_guest(who, name, (dry_run, expected_epoch))
+                    .await
+            }
+            Order::Reshard {
+                what,
+                auto,
+                limits,
+                guests,
+            } => {
+                let asked = (what, auto, limits, guests);
+                let wanted = self.reshard(who, asked, (dry_run, expected_epoch))?;
                 self.visits.reshard(wanted).await
             }
             _ => Err(invalid("no shard is read for it")),
         }
+    }
+
+    /// No statement uses a guest, so it leaves at once, also when its server is gone.
+    async fn remove_guest(
+        &self,
+        who: &str,
+        name: String,
+        (dry_run, expected_epoch): (bool, Option<u64>),
+    ) -> Result<(Answer, Vec<String>), MetaError> {
+        let catalog = self.cluster.catalog();
+        let guest = catalog.guest_named(&name).into_iter();
+        let tables = guest.flat_map(|g| catalog.tables_only_on(g.id));
+        let notes = tables.map(|t| format!("{} stays on {name}, and is forgotten", t.name));
+        let notes = notes.collect();
+        let change = Change::Catalog(Command::RemoveGuest { name });
+        let answer = match dry_run {
+            true => self.tried(who, change, expected_epoch).await,
+            false => self.made(who, change, expected_epoch).await,
+        };
+        Ok((answer?, notes))
     }
 
     /// Who does not work by a change yet. It is made: they only learn of it later.
@@ -244,7 +285,7 @@ impl Orders {
     fn reshard(
         &self,
         who: &str,
-        (what, auto, limits): (ReshardWhat, bool, LimitChange),
+        (what, auto, limits, guests): (ReshardWhat, bool, LimitChange, GuestChoices),
         (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<reshard::Wanted, MetaError> {
         let asked = match &what {
@@ -256,6 +297,7 @@ impl Orders {
         Ok(reshard::Wanted {
             what,
             rules: rules?,
+            guests,
             auto,
             limits: limits.on(&ReshardLimits::default()),
             who: who.to_string(),
@@ -334,6 +376,11 @@ impl Orders {
             prepared.map_err(invalid)?;
             return Ok(answer);
         }
+        if let Change::Catalog(put @ Command::PutGuest { name, host, port }) = &change {
+            catalog.apply(put)?;
+            let taken = self.visits.take(name, host, *port).await;
+            taken.map_err(invalid)?;
+        }
         self.meta().submit(who, change, expected_epoch).await
     }
 
@@ -346,10 +393,10 @@ impl Orders {
                 host,
                 port,
                 force,
+                guest,
             } => {
-                check_shard_name(&name)?;
-                notes = self.probed((&name, &host, port), force).await?;
-                Change::Catalog(Command::PutShard { name, host, port })
+                notes = self.probed((&name, &host, port), (force, guest)).await?;
+                put_server((name, host, port), guest)
             }
             Order::DisableShard { name, disabled } => {
                 self.check_another_takes_tables(&name, disabled)?;
@@ -444,10 +491,11 @@ impl Orders {
     /// Inspects a server that is to be a shard; what is no obstacle becomes notes.
     async fn probed(
         &self,
-        (name, host, port): (&str, &str, u16),
-        force: bool,
+        server: (&str, &str, u16),
+        (force, as_guest): (bool, bool),
     ) -> Result<Vec<String>, MetaError> {
-        let found = self.visits.probe(name, host, port).await;
+        check_shard_name(server.0)?;
+        let found = self.visits.probe(server, as_guest).await;
         let bad = found.iter().find(|f| f.severity == Severity::Critical);
         if let (Some(first), false) = (bad, force) {
             return Err(invalid(format!(

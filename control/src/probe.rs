@@ -60,8 +60,12 @@ const WANTED: [Wanted; 6] = [
     },
 ];
 
-/// Inspects a server that is to become a shard, or to take one's place.
-pub(crate) async fn probe(cluster: &Cluster, account: &ShardConfig) -> Vec<Finding> {
+/// Inspects a server that is to become a shard, or to take one's place, or to be a guest.
+pub(crate) async fn probe(
+    cluster: &Cluster,
+    account: &ShardConfig,
+    as_guest: bool,
+) -> Vec<Finding> {
     let subject = format!("shard {}", account.name);
     let login = match account.strongest(Timeouts::connecting_within(PROBE_TIME)) {
         Ok(login) => login,
@@ -69,23 +73,37 @@ pub(crate) async fn probe(cluster: &Cluster, account: &ShardConfig) -> Vec<Findi
     };
     let mut out = inspect(&subject, &login).await;
     let catalog = cluster.catalog();
+    // Before its tables are named: a server of the other kind is likely to have some.
+    if let Ok(conn) = connect(&login).await {
+        let differs = cluster
+            .shards
+            .kind
+            .differs(Flavor::from_version(&conn.version));
+        let (text, advice) = match (differs, as_guest) {
+            (Some(why), false) => (
+                why,
+                "take a server of the kind that the others are, or add it with --guest to move tables from \
+                 it or to it",
+            ),
+            (None, true) => (
+                "it is not of another kind than the shards that have answered".to_string(),
+                "add it as a shard, without --guest",
+            ),
+            _ => (String::new(), ""),
+        };
+        let finding = Finding::new(Severity::Critical, &subject, text, advice);
+        out.extend((!advice.is_empty()).then_some(finding));
+    }
     if let Some(known) = catalog.shard_named(&account.name) {
         let place = owner::inspect_place(&subject, &login, (&catalog, known.id)).await;
         out.extend(place.ok().flatten());
     } else {
-        let left = prepare::leftovers(&subject, &login, &catalog).await;
-        out.extend(left.ok().flatten());
+        if !as_guest {
+            let left = prepare::leftovers(&subject, &login, &catalog).await;
+            out.extend(left.ok().flatten());
+        }
         let owner = owner::inspect(&subject, &login, &catalog).await;
         out.extend(owner.ok().flatten());
-    }
-    if let Ok(conn) = connect(&login).await
-        && let Some(why) = cluster
-            .shards
-            .kind
-            .differs(Flavor::from_version(&conn.version))
-    {
-        let advice = "take a server of the kind that the others are";
-        out.push(Finding::new(Severity::Critical, subject, why, advice));
     }
     out
 }

@@ -111,8 +111,7 @@ async fn read(
     shard: &str,
     name: &TableName,
 ) -> Result<TableDefinition, MetaError> {
-    let handles = cluster.shards.all();
-    let handle = handles.get(shard);
+    let handle = cluster.shards.shard_or_guest(shard);
     let handle = handle.ok_or_else(|| refused(format!("no account for shard {shard}")))?;
     let read = async {
         let mut conn = connect(handle.strongest()).await?;

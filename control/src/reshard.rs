@@ -1,5 +1,6 @@
 //! Redistributions that a DBA orders: from what is wanted to the tables and their new placements.
 
+mod across;
 pub(crate) mod advice;
 mod forecast;
 mod part;
@@ -8,7 +9,8 @@ mod views;
 mod weighed;
 
 use crate::Cluster;
-use admin_types::reshard::{ReshardWhat, TableRule};
+use across::Across;
+use admin_types::reshard::{GuestChoices, ReshardWhat, TableRule};
 use catalog::reshard::{Goal, Moved, NewReshard, ReshardLimits};
 use catalog::{
     Answer, Catalog, Change, Command, Function, GroupId, JobId, Placement, Rejected, ShardId,
@@ -34,6 +36,7 @@ pub(crate) struct Wanted {
     pub what: ReshardWhat,
     /// Tables and their rules, where they are given.
     pub rules: Vec<(Rule, TableRule)>,
+    pub guests: GuestChoices,
     pub auto: bool,
     pub limits: ReshardLimits,
     pub who: String,
@@ -57,7 +60,11 @@ pub(crate) async fn start(
     check_versions(&state)?;
     let flavor = cluster.shards.flavor();
     let weighed = weighed(cluster, &catalog, &wanted.what).await?;
-    let jobs = jobs(&catalog, flavor, (&wanted, &weighed)).map_err(refused)?;
+    let crossing = crossing(&catalog, &wanted).map_err(refused)?;
+    let across = Across::ask(cluster, &catalog, crossing, &wanted.guests).await;
+    let across = across.map_err(refused)?;
+    let jobs = jobs(&across.catalog, flavor, (&wanted, &weighed));
+    let jobs = across.entered_into(jobs).map_err(refused)?;
     if jobs.is_empty() {
         return Err(refused(
             "there is nothing to move: every row is where it is to be",
@@ -71,11 +78,12 @@ pub(crate) async fn start(
     let (room, too_full) = forecast::room(&found);
     let mut notes: Vec<_> = found.iter().flat_map(described).chain(room).collect();
     let (time, too_short) = forecast::time(&found, &wanted.limits, &state.past_reshards);
-    notes.extend(time);
+    notes.extend(time.into_iter().chain(across.notes()));
     if matches!(wanted.what, ReshardWhat::Spread { by_size: true, .. }) {
         notes.extend(size_notes(&catalog, &weighed));
     }
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
+    let obstacles = obstacles.chain(across.obstacles);
     let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();
     if !obstacles.is_empty() {
         return Err(refused(Vec::from_iter(obstacles).join("; ")));
@@ -200,6 +208,32 @@ fn jobs(
     jobs.map(job).collect()
 }
 
+/// Tables that are to leave a guest, and those that are to go to one, each with that guest.
+fn crossing(
+    catalog: &Catalog,
+    wanted: &Wanted,
+) -> Result<Vec<(Arc<Table>, Option<ShardId>)>, String> {
+    let mut out = Vec::new();
+    if let ReshardWhat::Drain { shards } = &wanted.what {
+        let is_drained = |t: &&Arc<Table>| {
+            let guest = catalog.guest_of(&t.placement);
+            guest.is_some_and(|g| shards.contains(&g.name))
+        };
+        let tables = catalog.tables.values().filter(is_drained);
+        out.extend(tables.map(|t| (t.clone(), None)));
+    }
+    for (rule, asked) in &wanted.rules {
+        let table = table_named(catalog, &asked.table)?;
+        // The last rule of a table counts.
+        out.retain(|(known, _)| known.name != table.name);
+        let to = rule::guest_named(catalog, &rule.by).map(|g| g.id);
+        if to != catalog.guest_of(&table.placement).map(|g| g.id) && !table.is_view() {
+            out.push((table, to));
+        }
+    }
+    Ok(out)
+}
+
 fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
     let unknown = || rule::unknown_shard(catalog, name).to_string();
     Ok(catalog.shard_named(name).ok_or_else(unknown)?.id)
@@ -317,7 +351,9 @@ fn by_function(
 }
 
 fn drained(catalog: &Catalog, shards: &[String]) -> Result<Vec<(String, Vec<Moved>)>, String> {
-    let from = shards.iter().map(|name| shard_id(catalog, name));
+    let guest = |name: &str| catalog.guest_named(name).map(|g| Ok(g.id));
+    let from = shards.iter();
+    let from = from.map(|name| guest(name).unwrap_or_else(|| shard_id(catalog, name)));
     let from = from.collect::<Result<Vec<_>, _>>()?;
     let (others, shards) = (enabled(catalog, &from), shards.join(", "));
     let to = *others.first().ok_or("no other shard takes rows")?;
@@ -367,7 +403,9 @@ fn by_rules(
 }
 
 fn by_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<Moved>, String> {
-    rule::check_shard_names(catalog, &rule.by).map_err(|e| e.to_string())?;
+    if rule::guest_named(catalog, &rule.by).is_none() {
+        rule::check_shard_names(catalog, &rule.by).map_err(|e| e.to_string())?;
+    }
     let (name, d) = (&table.name, &table.definition);
     if table.is_view() {
         return Err(format!("{name} is a view"));
@@ -375,7 +413,7 @@ fn by_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<Moved>, 
     let after = match &rule.by {
         ShardBy::Reference => Placement::Reference,
         ShardBy::Single { shard } => {
-            let shard = shard.as_ref().and_then(|s| catalog.shard_named(s));
+            let shard = shard.as_ref().and_then(|s| catalog.server_named(s));
             let home = catalog.default_shard(Some(&name.database));
             let shard = shard.map(|s| s.id).or(home);
             Placement::Single(shard.ok_or("there is no shard")?)

@@ -1,7 +1,7 @@
 //! The shards of a proxy: from configuration and catalog to handles, at the start and as they change.
 
 use crate::accounts::OwnAccounts;
-use crate::{Cluster, Orders, ShardConfig, owner, prepare};
+use crate::{Cluster, Orders, ShardConfig, guests, owner, prepare};
 use admin_types::order::{Order, OrderRequest};
 use catalog::Catalog;
 use meta::Service;
@@ -25,6 +25,21 @@ const LAST_STATEMENTS: Duration = Duration::from_secs(10);
 fn has_left(catalog: &Catalog, name: &str) -> bool {
     let mut now = catalog.shards.values().chain(catalog.joining.values());
     catalog.left.values().any(|s| s.name == name) && !now.any(|s| s.name == name)
+}
+
+/// True for an entry of the configuration that only gives the account of a guest, or is out of date.
+fn is_no_shard(catalog: &Catalog, name: &str) -> bool {
+    if catalog.guest_named(name).is_some() {
+        return true;
+    }
+    let is_gone = has_left(catalog, name);
+    if is_gone {
+        tracing::warn!(
+            shard = name,
+            "this shard has left the cluster: take it out of the configuration"
+        );
+    }
+    is_gone
 }
 
 /// A handle for a shard at an address.
@@ -77,11 +92,7 @@ pub async fn open(
     let mut shards = HashMap::new();
     for s in configured {
         let current = meta.watch().borrow().clone();
-        if has_left(&current, &s.name) {
-            tracing::warn!(
-                shard = s.name,
-                "this shard has left the cluster: take it out of the configuration"
-            );
+        if is_no_shard(&current, &s.name) {
             continue;
         }
         if !s.manager_user.is_empty() && current.shard_named(&s.name).is_none() {
@@ -143,6 +154,7 @@ pub async fn add_later(orders: Arc<Orders>, later: Vec<ShardConfig>) {
             host: shard.host,
             port: shard.port,
             force: false,
+            guest: false,
         };
         let request = OrderRequest {
             order,
@@ -221,6 +233,8 @@ impl Follow {
                 self.take_over(s).await;
             }
             self.let_go(&catalog);
+            let timing = (self.timing.timeouts, self.timing.health);
+            guests::follow((&self.cluster, &catalog), |name| self.account(name), timing);
             loop {
                 let reached = self.cluster.proxy.epoch();
                 let draining = self.service.alive(self.clients, reached).await;
@@ -274,6 +288,11 @@ impl Follow {
         }
     }
 
+    fn account(&self, name: &str) -> Option<&ShardConfig> {
+        let own = self.accounts.iter().find(|a| a.name == name);
+        own.or(self.new_shards.as_ref())
+    }
+
     async fn take_over(&self, s: &catalog::Shard) {
         let known = self.cluster.shards.all();
         let at = s.primary().address();
@@ -281,8 +300,7 @@ impl Follow {
         if known.get(&s.name).is_some_and(same) {
             return;
         }
-        let own = self.accounts.iter().find(|a| a.name == s.name);
-        let Some(account) = own.or(self.new_shards.as_ref()) else {
+        let Some(account) = self.account(&s.name) else {
             tracing::warn!(
                 shard = s.name,
                 "no account for this shard: add it to the configuration"

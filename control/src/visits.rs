@@ -20,6 +20,7 @@ const WAITING_MAX: usize = 16;
 
 enum Ask {
     Probe {
+        as_guest: bool,
         account: Box<ShardConfig>,
         reply: oneshot::Sender<Vec<Finding>>,
     },
@@ -131,7 +132,11 @@ impl Visits {
     }
 
     /// Inspects a server that is to become a shard, or to take one's place.
-    pub(crate) fn probe(&self, name: &str, host: &str, port: u16) -> BoxFuture<Vec<Finding>> {
+    pub(crate) fn probe(
+        &self,
+        (name, host, port): (&str, &str, u16),
+        as_guest: bool,
+    ) -> BoxFuture<Vec<Finding>> {
         let Some(account) = self.account(name, host, port) else {
             let text = "this proxy has no account for it";
             let advice =
@@ -141,7 +146,11 @@ impl Visits {
         };
         let subject = format!("shard {name}");
         self.asked(
-            |reply| Ask::Probe { account, reply },
+            |reply| Ask::Probe {
+                account,
+                as_guest,
+                reply,
+            },
             move |why| vec![unknown(&subject, why)],
         )
     }
@@ -268,8 +277,12 @@ async fn visit(cluster: Arc<Cluster>, mut asked: mpsc::Receiver<Ask>) {
     while let Some(request) = asked.recv().await {
         // Who asked may have gone away.
         match request {
-            Ask::Probe { account, reply } => {
-                let _ = reply.send(probe::probe(&cluster, &account).await);
+            Ask::Probe {
+                account,
+                as_guest,
+                reply,
+            } => {
+                let _ = reply.send(probe::probe(&cluster, &account, as_guest).await);
             }
             Ask::Prepare { account, reply } => {
                 let _ = reply.send(fill(&cluster, &account).await);
@@ -331,16 +344,23 @@ async fn visit(cluster: Arc<Cluster>, mut asked: mpsc::Receiver<Ask>) {
 
 async fn fill(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
     // Whoever had it was looked for before.
-    take(cluster, account).await?;
+    if !account.manager_user.is_empty() {
+        take(cluster, account).await?;
+    }
     let login = account.strongest(Timeouts::connecting_within(probe::PROBE_TIME))?;
     prepare::fill(&login, &cluster.catalog(), &cluster.shards.all()).await
 }
 
 async fn take(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
-    if account.manager_user.is_empty() {
-        return Ok(());
-    }
     let login = account.strongest(Timeouts::connecting_within(probe::PROBE_TIME))?;
+    if account.manager_user.is_empty() {
+        if cluster.catalog().shard_named(&account.name).is_some() {
+            return Ok(());
+        }
+        // Redistributions note there how far they are.
+        let prepared = shard::account::prepare_system(&login).await;
+        return prepared.map_err(|e| e.to_string());
+    }
     let taken = owner::take(&login, &cluster.catalog()).await;
     taken.map_err(|e| e.to_string())
 }

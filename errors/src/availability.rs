@@ -59,6 +59,12 @@ area! {
         "User {user} holds {max} connections of this worker to shard {shard}, as many as one user may \
          (pool.connections_per_user_percent), and none became free within pool.wait_ms";
 
+    /// A guest is a server of the other kind than the shards (MySQL beside MariaDB, or the reverse). A
+    /// statement would not mean the same there, so none is sent. The statement did nothing.
+    OnGuest { guest: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "the statement names a table that is on the guest {guest}; it is served once it has moved to the \
+         shards (shardctl reshard start)";
+
     /// Its server sent what no MySQL server sends. The connection is closed.
     ProtocolBroken { shard: String, what: String } = ER_UNKNOWN_ERROR, Internal, AfterCheck:
         "shard {shard} broke the protocol: {what}";

@@ -39,7 +39,15 @@ impl HeldTables for Changing<'_> {
             Stage::Drain(epoch) => cutover.drain(epoch, (until, self.transactions_wait)).await,
             Stage::Fence => cutover.fence().await,
             Stage::RenameAway => cutover.rename_away(until).await,
-            Stage::CatchUp => cutover.last_changes(until, comparison, self.doubts).await,
+            Stage::CatchUp => {
+                cutover.last_changes(until, comparison, self.doubts).await?;
+                match cutover.shared.is_suspect.get() {
+                    true => Err(Trouble::new(
+                        "the other kind of server may have changed or dropped a row: all are compared again",
+                    )),
+                    false => Ok(()),
+                }
+            }
             Stage::RenameIn => {
                 cutover.rename_in(until).await?;
                 raise_ids(self.cx, (self.job, self.route), cutover).await

@@ -98,11 +98,14 @@ impl Servers {
         self.meta.watch().borrow().shard_name(shard).to_string()
     }
 
+    pub(crate) fn is_guest(&self, shard: ShardId) -> bool {
+        self.meta.watch().borrow().guests.contains_key(&shard)
+    }
+
     /// How a shard is reached with the most rights that there are.
     pub(crate) fn login(&self, shard: ShardId) -> Result<Login, Trouble> {
         let name = self.name(shard);
-        let all = self.shards.all();
-        let handle = all.get(&name);
+        let handle = self.shards.shard_or_guest(&name);
         let handle =
             handle.ok_or_else(|| Trouble::new(format!("no account for shard {name} here")))?;
         Ok(handle.strongest().clone())
@@ -113,9 +116,10 @@ impl Servers {
         let login = self.login(shard)?;
         let class = ConnClass::default();
         let mut conn = ServerConn::connect(&login, class, Rc::default(), PREPARED_MAX).await?;
-        if let Some(handle) = self.shards.all().get(&*login.shard) {
-            conn.watch(handle.health.clone());
+        if let Some(handle) = self.shards.shard_or_guest(&login.shard) {
+            conn.watch(handle.health);
         }
+        conn.is_guest = self.is_guest(shard);
         for set in SETTINGS {
             conn.run(set).await?;
         }

@@ -40,6 +40,9 @@ pub(crate) struct Shared {
     pub places: Places,
     /// The serving copies are renamed away: rows are read there.
     pub is_away: Cell<bool>,
+    /// A server of the other kind may have changed a value or dropped a row since the last comparison began:
+    /// there is no switch before another one.
+    pub is_suspect: Cell<bool>,
     /// No new stretch is begun.
     pub is_paused: Cell<bool>,
     /// Rows that each lane may copy in a second; 0 is no limit.
@@ -295,11 +298,22 @@ impl Lane {
             let conn = self.readers.on(source).await?;
             let none = (&ParamList::default(), &[][..]);
             let rows = RowStream::select(conn, sql.as_bytes(), none).await?;
-            let to = (table, &shared.places);
+            let to = (table, &shared.places, &shared.is_suspect);
             match write::copy(&mut self.writers, to, (conn, rows)).await {
                 Ok(Some(count)) => return Ok(count),
-                Ok(None) => drop(shared.places.learn(conn).await?),
+                Ok(None) => {
+                    // A guest may not have the collation that the key has on the shards.
+                    let conn = match table.targets.first().filter(|_| conn.is_guest) {
+                        Some(target) => self.writers.on(*target).await?,
+                        None => conn,
+                    };
+                    shared.places.learn(conn).await?;
+                }
                 Err(e) if e.is_for_lock() => {
+                    if table.may_collide() {
+                        // What the server has said of some rows is not known.
+                        shared.is_suspect.set(true);
+                    }
                     // Rows and answers are still due on them.
                     self.readers.clear();
                     self.writers.clear();

@@ -8,7 +8,7 @@ use crate::leave::only_there;
 use crate::moves::concerned;
 use crate::prepare::{beyond_copies, definition};
 use crate::table::{MovingTable, Route};
-use crate::{privileges, settings, triggers};
+use crate::{across, privileges, settings, triggers};
 use catalog::reshard::{Moved, NewReshard, Reshard, ReshardPhase};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
@@ -136,6 +136,7 @@ pub(crate) async fn in_the_servers(
     reshard: &Reshard,
 ) -> Result<Vec<String>, Trouble> {
     let mut found = from_outside(servers, route).await?;
+    found.extend(across::in_the_way(servers, catalog, route).await?);
     let older = catalog.jobs.keys().find(|id| **id < servers.job);
     found.extend(older.map(|JobId(id)| {
         format!(

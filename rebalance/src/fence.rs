@@ -42,7 +42,8 @@ pub(crate) async fn beyond_reach(
         Some(BeyondReach { incarnation, why })
     };
     let handles = servers.shards.all();
-    for shard in concerned {
+    // No proxy sends statements of clients to a guest.
+    for shard in concerned.iter().filter(|s| !servers.is_guest(**s)) {
         let name = &*servers.name(*shard);
         let Some(login) = handles.get(name).and_then(|h| h.manager.as_ref()) else {
             return Ok(lacks(None, "here", name));

@@ -21,6 +21,11 @@ pub(crate) async fn bring(
     name: &TableName,
     wanted: &[ForeignKey],
 ) -> Result<(), Trouble> {
+    if conn.is_guest && wanted.is_empty() {
+        // Applications write there until the tables are renamed, and must not find them without their keys.
+        // All tables that these connect are renamed together, and the keys go with them.
+        return Ok(());
+    }
     let there = own_foreign_keys(conn, name).await?;
     let is_gone = |name: &&String| !wanted.iter().any(|k| k.name == **name);
     let gone = there.iter().filter(is_gone);

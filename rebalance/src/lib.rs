@@ -10,6 +10,7 @@
 //! [`advice`] and [`moves`] are pure: what to move, and which shards that concerns. So is [`machine`]: what a
 //! job does next. [`driver`] runs the jobs.
 
+pub mod across;
 pub mod advice;
 mod attempt;
 mod cascade;
@@ -21,6 +22,7 @@ mod cutover;
 pub mod driver;
 pub mod examine;
 mod fence;
+mod fingerprint;
 mod follow;
 mod foreign;
 mod images;

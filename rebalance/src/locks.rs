@@ -12,9 +12,10 @@ const QUEUED_MAX: Duration = Duration::from_millis(80);
 /// ER_QUERY_INTERRUPTED.
 const INTERRUPTED: u16 = 1317;
 
-/// Where a server can refuse at once what it would have to wait for.
+/// Where a server can refuse at once what it would have to wait for. The tables of a guest may be in use at
+/// every moment: only a lock that queues gets them.
 pub(crate) fn no_wait(conn: &ServerConn) -> &'static str {
-    match conn.version.contains("MariaDB") {
+    match conn.version.contains("MariaDB") && !conn.is_guest {
         true => " NOWAIT",
         false => "",
     }

@@ -26,7 +26,7 @@ pub fn concerned(before: &Placement, after: &Placement, all: &[ShardId]) -> BTre
 }
 
 /// The shards of these that have a table, if only without rows.
-pub(crate) fn shards_with(placement: &Placement, all: &[ShardId]) -> Vec<ShardId> {
+pub fn shards_with(placement: &Placement, all: &[ShardId]) -> Vec<ShardId> {
     match placement {
         Placement::Single(s) | Placement::View(s) => vec![*s],
         Placement::Reference | Placement::Sharded(_) => all.to_vec(),

@@ -74,8 +74,18 @@ async fn make_copies(servers: &Servers, route: &Route) -> Result<(), Trouble> {
         if let Some(why) = beyond_copies(&create, Flavor::from_version(&conn.version)) {
             return Err(Trouble::new(format!("{} {why}", table.name)));
         }
+        let create = match &table.crossing {
+            Some(c) => format!("CREATE TABLE {} {}", table.next(), c.translation.create),
+            None => create,
+        };
         for shard in &table.targets {
             let mut conn = servers.open(*shard, Role::Prepare).await?;
+            if conn.is_guest {
+                // Shards have every database of the catalog; a guest has not.
+                let database = quote_name(&table.name.database);
+                let make = format!("CREATE DATABASE IF NOT EXISTS {database}");
+                conn.run(&make).await?;
+            }
             conn.run(&format!("DROP TABLE IF EXISTS {}", table.next()))
                 .await?;
             conn.run(&create).await?;
@@ -178,14 +188,18 @@ pub(crate) async fn clean_up(
     };
     for shard in shards {
         match clean_up_on(servers, catalog, reshard, shard).await {
-            // A shard that does not join after all may well be gone.
-            Err(e) if catalog.joining.contains_key(&shard) => {
+            // A shard that does not join after all may well be gone, and so may a guest.
+            Err(e) if catalog.joining.contains_key(&shard) || is_gone_guest(servers, shard, &e) => {
                 tracing::warn!(shard = servers.name(shard), error = %e, "copies are left on a shard");
             }
             done => done?,
         }
     }
     Ok(())
+}
+
+fn is_gone_guest(servers: &Servers, shard: ShardId, trouble: &Trouble) -> bool {
+    servers.is_guest(shard) && !trouble.is_refusal()
 }
 
 async fn clean_up_on(

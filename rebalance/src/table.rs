@@ -1,11 +1,11 @@
 //! The tables of a job, in the direction in which rows are copied now.
 
 use crate::cascade::{self, Cascade};
+use crate::fingerprint::{Crossing, fingerprint};
 use crate::foreign;
 use crate::key::PrimaryKey;
 use crate::moves::{concerned, shards_with};
 use crate::names::{Copy, quoted};
-use crate::verify::fingerprint;
 use catalog::SameName;
 use catalog::definition::{ForeignKey, TableDefinition, Trigger};
 use catalog::reshard::Moved;
@@ -24,6 +24,8 @@ pub(crate) struct MovingTable {
     pub columns: String,
     /// See [`fingerprint`].
     pub fingerprint: String,
+    /// Its next copy is on the other kind of server.
+    pub crossing: Option<Crossing>,
     /// Where the columns of the sharding key stand among them.
     pub sharding_columns: Vec<usize>,
     /// Where rows go.
@@ -142,10 +144,14 @@ fn by_shard<'m>(
 }
 
 /// Shards that have the table.
-fn holders(placement: &Placement, concerned: &BTreeSet<ShardId>) -> Vec<ShardId> {
+fn holders(
+    catalog: &Catalog,
+    placement: &Placement,
+    concerned: &BTreeSet<ShardId>,
+) -> Vec<ShardId> {
     let has = |s: &&ShardId| match placement {
         Placement::Single(own) | Placement::View(own) => *s == own,
-        Placement::Reference | Placement::Sharded(_) => true,
+        Placement::Reference | Placement::Sharded(_) => !catalog.guests.contains_key(s),
     };
     concerned.iter().filter(has).copied().collect()
 }
@@ -169,14 +175,12 @@ fn table(
     let table = catalog.tables.get(name);
     let table = table.ok_or_else(|| format!("there is no table {name}"))?;
     let of = |e: String| format!("{name}: {e}");
-    let (from, to) = match serving {
-        Copy::Old => (false, true),
-        Copy::New => (true, false),
-    };
-    let from = catalog.placed(moved, from).map_err(of)?;
-    let to = catalog.placed(moved, to).map_err(of)?;
+    let is_back = serving == Copy::New;
+    let from = catalog.placed(moved, is_back).map_err(of)?;
+    let to = catalog.placed(moved, !is_back).map_err(of)?;
+    let crossing = Crossing::of(moved, is_back);
     let all = concerned(&from, &to, &catalog.shard_ids());
-    let holders_now = holders(&from, &all);
+    let holders_now = holders(catalog, &from, &all);
     let stays = !joins.is_empty();
     let sources = match &from {
         // The tables stay as they are; the new shards get copies of one.
@@ -208,7 +212,8 @@ fn table(
         id: table.id,
         key,
         columns: columns.join(", "),
-        fingerprint: fingerprint(definition),
+        fingerprint: fingerprint(definition, crossing.as_ref()),
+        crossing,
         sharding_columns: sharding_columns.collect::<Result<_, _>>()?,
         foreign_keys: definition.foreign_keys.clone(),
         triggers: definition.triggers.clone(),
@@ -216,7 +221,7 @@ fn table(
         wanders: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
         targets: match stays {
             true => joins.to_vec(),
-            false => holders(&to, &all),
+            false => holders(catalog, &to, &all),
         },
         stays,
         holders: holders_now,
@@ -228,6 +233,11 @@ fn table(
 }
 
 impl MovingTable {
+    /// See [`Crossing::may_collide`].
+    pub(crate) fn may_collide(&self) -> bool {
+        self.crossing.as_ref().is_some_and(|c| c.may_collide)
+    }
+
     /// The next copy, as statements write it.
     pub(crate) fn next(&self) -> String {
         quoted(&self.next)

@@ -7,9 +7,7 @@ use crate::conns::{Conns, Role};
 use crate::copy::{STRETCH_ROWS, Shared, bound};
 use crate::key::Literal;
 use crate::table::MovingTable;
-use catalog::definition::{Column, TableDefinition};
 use catalog::{Placement, ShardId};
-use sql::ident::quote_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,30 +20,6 @@ const NAMED_MAX: usize = 250;
 const DOUBT_ROUNDS: u32 = 10;
 /// Pause between two of these rounds.
 const DOUBT_PAUSE: Duration = Duration::from_millis(300);
-
-/// An expression that is equal for equal rows, and for others nearly never.
-pub(crate) fn fingerprint(table: &TableDefinition) -> String {
-    let part = |c: &Column| {
-        let name = quote_name(&c.name);
-        let value = match c.base_type() {
-            // As text it would lose digits.
-            "float" => format!("{name} + 0e0"),
-            // Together they could be longer than max_allowed_packet, which makes NULL of everything.
-            long if ["text", "blob", "json"].iter().any(|t| long.ends_with(t)) => {
-                format!("SHA2({name}, 256)")
-            }
-            _ => format!("CAST({name} AS BINARY)"),
-        };
-        // The length says where a value ends, whatever it has in it.
-        format!("IFNULL(OCTET_LENGTH({name}), -1), {value}")
-    };
-    let stored = table.columns.iter().filter(|c| c.generated.is_none());
-    let parts: Vec<_> = stored.map(part).collect();
-    format!(
-        "CAST(CONV(LEFT(SHA2(CONCAT_WS(',', {}), 256), 16), 16, 10) AS UNSIGNED)",
-        parts.join(", ")
-    )
-}
 
 /// Number of rows, and their fingerprints as one.
 type Sum = (u64, u64);
@@ -216,6 +190,11 @@ impl Pass {
             rounds: 0,
             doubts: BTreeSet::new(),
         }
+    }
+
+    /// True until the first rows are compared.
+    pub(crate) fn is_new(&self) -> bool {
+        (self.table, self.stretches) == (0, 0)
     }
 
     /// Compares the next stretch, or looks once more at what differed.

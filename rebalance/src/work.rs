@@ -103,6 +103,8 @@ impl<'c> Work<'c> {
             tables: tables.clone(),
             places: Places::default(),
             is_away: Cell::new(false),
+            // What a server said to an earlier driver or attempt is not known.
+            is_suspect: Cell::new(tables.iter().any(|t| t.crossing.is_some())),
             // Until the limits are applied.
             is_paused: Cell::new(true),
             streams: Default::default(),
@@ -179,6 +181,7 @@ impl<'c> Work<'c> {
             report.lanes(&self.shared, &self.lanes, &self.changes).await;
             self.look_for_proxies().await;
             let is_copied = self.lanes.values().all(|l| l.is_copied());
+            self.follow_suspicion(&now);
             if is_copied && self.pass.is_some() && !self.shared.is_paused.get() {
                 report.stage("comparing");
                 if Instant::now() < compares_at {
@@ -199,6 +202,19 @@ impl<'c> Work<'c> {
                 report.stage(&self.stage(limits, aims_at_switch(&now)));
                 tokio::time::sleep(LOOK).await;
             }
+        }
+    }
+
+    /// Begins another comparison if the last one says nothing any more; on the way back, once that is wanted.
+    fn follow_suspicion(&mut self, now: &Reshard) {
+        let is_needed = self.route.serving == Copy::Old || aims_at_switch(now);
+        match &self.pass {
+            // It has not begun, and will see all that was written until now.
+            Some(pass) if pass.is_new() => self.shared.is_suspect.set(false),
+            None if is_needed && self.shared.is_suspect.take() => {
+                self.pass = Some(Pass::new(self.shared.clone()));
+            }
+            _ => {}
         }
     }
 
@@ -350,6 +366,10 @@ impl<'c> Work<'c> {
         let doubts = std::mem::take(&mut self.doubts);
         let again = Work::begin(self.cx, self.route.clone(), None).await?;
         let again = again.ok_or_else(|| Trouble::new("the binary log has lost changes"))?;
+        if self.route.serving == Copy::Old && !self.route.tables.iter().any(|t| t.may_collide()) {
+            // What was being written is written again, and the server warns again.
+            again.shared.is_suspect.set(self.shared.is_suspect.get());
+        }
         // Only what was compared is switched, and it is compared still, unless it has to be copied anew.
         let is_whole = again.lanes.values().all(|l| l.is_whole());
         *self = match is_whole {

@@ -351,7 +351,7 @@ impl Read<'_> {
             Statement::Handler => self.rows(statement).map(|p| pinned(p, Pin::Handler)),
             Statement::Show(show) => self.show(show),
             Statement::ServerAdmin(what) => Err(server::administration(what)),
-            Statement::Ddl(ddl) => Ok(Plan::Ddl(Box::new(self.ddl(ddl)))),
+            Statement::Ddl(ddl) => Ok(Plan::Ddl(Box::new(self.ddl(ddl)?))),
             Statement::Set(set) => self.set(set),
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
             Statement::BadClause(e) => Err(Refusal::syntax(e)),

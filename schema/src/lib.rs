@@ -15,6 +15,7 @@ pub mod server_changes;
 pub mod shadow;
 pub mod size;
 pub mod target;
+pub mod translate;
 pub mod trigger;
 pub mod users;
 pub mod weights;

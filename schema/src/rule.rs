@@ -22,6 +22,14 @@ pub fn check_shard_names(catalog: &Catalog, by: &ShardBy) -> Result<(), NameErro
     }
 }
 
+/// The guest that a rule puts a single table on. Only imports and redistributions may name one.
+pub fn guest_named<'c>(catalog: &'c Catalog, by: &ShardBy) -> Option<&'c catalog::Shard> {
+    match by {
+        ShardBy::Single { shard: Some(name) } => catalog.guest_named(name),
+        _ => None,
+    }
+}
+
 /// The error of a shard that a statement names and that is not there.
 pub fn unknown_shard(catalog: &Catalog, shard: &str) -> NameError {
     NameError::UnknownShard {

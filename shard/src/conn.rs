@@ -43,6 +43,8 @@ pub struct ServerConn {
     pub thread_id: u32,
     /// The server's version.
     pub version: Arc<str>,
+    /// Its server is a guest: applications use it past the proxies, and no hold keeps them back.
+    pub is_guest: bool,
     capabilities: u64,
     challenge: Challenge,
     /// Its class.
@@ -203,6 +205,7 @@ impl ServerConn {
             carry_is_news: false,
             timeouts: Timeouts::default(),
             health: None,
+            is_guest: false,
             calls: None,
         }
     }

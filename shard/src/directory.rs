@@ -36,6 +36,8 @@ pub struct ShardDirectory {
     /// The kind that all are of.
     pub kind: ServerKind,
     shards: RwLock<ShardMap>,
+    /// Apart from the shards, so that nothing which serves clients finds them.
+    guests: RwLock<ShardMap>,
     version: AtomicU64,
     /// The sets of rights that have accounts there.
     pub accounts: Arc<AccountBook>,
@@ -51,6 +53,7 @@ impl ShardDirectory {
         Self {
             kind,
             shards: RwLock::new(Arc::new(shards)),
+            guests: RwLock::default(),
             version: AtomicU64::new(0),
             accounts,
         }
@@ -62,6 +65,23 @@ impl ShardDirectory {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// The guests of this moment: servers of the other kind, for the management account alone.
+    pub fn guests(&self) -> ShardMap {
+        let guests = self.guests.read();
+        guests.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces all guests.
+    pub fn set_guests(&self, guests: HashMap<String, ShardHandle>) {
+        *self.guests.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(guests);
+    }
+
+    /// A shard or a guest, for who reads definitions or moves rows.
+    pub fn shard_or_guest(&self, name: &str) -> Option<ShardHandle> {
+        let guest = self.guests().get(name).cloned();
+        guest.or_else(|| self.all().get(name).cloned())
     }
 
     /// Adds a shard, or replaces the handle of the name.

@@ -1,5 +1,5 @@
 //! All shards of a cluster are of one kind of server: what a statement means is decided before its shards
-//! are.
+//! are. A server of the other kind can be a guest, which gets no statements of clients.
 
 use sql::Flavor;
 use std::sync::{Arc, OnceLock};

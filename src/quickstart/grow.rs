@@ -47,6 +47,7 @@ pub(super) fn add_shards(
                 host: "127.0.0.1".to_string(),
                 port: server.port,
                 force: false,
+                guest: false,
             };
             let request = OrderRequest {
                 order,

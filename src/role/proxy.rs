@@ -255,6 +255,7 @@ impl StartsReshards for BySql {
             },
             auto: true,
             limits: LimitChange::default(),
+            guests: Default::default(),
         };
         let request = OrderRequest {
             order,

@@ -3,6 +3,7 @@
 //! feature this is no test, so that nobody takes what was not run for a pass.
 
 mod dump;
+mod guests;
 mod recovery;
 
 use crate::cluster::{connect, connect_as};

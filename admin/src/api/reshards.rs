@@ -46,6 +46,10 @@ pub(super) const RESOURCE: Resource = Resource {
             ],
         },
         Schema {
+            name: "GuestChoices",
+            fields: &[("collations", "any?"), ("to_guest", "boolean?")],
+        },
+        Schema {
             name: "ReshardAdvice",
             fields: &[
                 ("tables", "string"),
@@ -112,6 +116,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("what", "ReshardWhat"),
                 ("auto", "boolean"),
                 ("limits", "ReshardLimits"),
+                ("guests", "GuestChoices?"),
             ],
         },
         Variant {

@@ -24,6 +24,7 @@ pub(super) const RESOURCE: Resource = Resource {
             ("tables", "integer"),
             ("own_tables", "integer"),
             ("leaving", "boolean"),
+            ("guest", "boolean"),
         ],
     }],
     orders: &[
@@ -34,6 +35,7 @@ pub(super) const RESOURCE: Resource = Resource {
                 ("host", "string"),
                 ("port", "integer"),
                 ("force", "boolean?"),
+                ("guest", "boolean?"),
             ],
         },
         Variant {
@@ -60,12 +62,15 @@ async fn list(State(app): State<App>) -> Reply<Vec<ShardView>> {
             .filter(|t| !t.is_view())
             .count(),
         leaving: catalog.is_leaving(s.id),
+        guest: catalog.guests.contains_key(&s.id),
     };
-    Ok(Json(catalog.shards.values().map(view).collect()))
+    let all = catalog.shards.values().chain(catalog.guests.values());
+    Ok(Json(all.map(view).collect()))
 }
 
 fn tables_on(catalog: &Catalog, shard: &Shard) -> usize {
+    let is_shard = catalog.shards.contains_key(&shard.id);
     let all = catalog.tables.values();
-    let copies = all.filter(|t| t.placement == Placement::Reference);
+    let copies = all.filter(|t| t.placement == Placement::Reference && is_shard);
     copies.count() + catalog.tables_only_on(shard.id).count()
 }

@@ -1,7 +1,7 @@
 //! What `POST /v1/orders` takes and answers.
 
 use crate::alert::SilenceOrder;
-use crate::reshard::{LimitChange, ReshardWhat};
+use crate::reshard::{GuestChoices, LimitChange, ReshardWhat};
 use crate::traffic::TrafficOrder;
 use crate::user::UserOrder;
 use catalog::Answer;
@@ -23,6 +23,9 @@ pub enum Order {
         /// Add it although a check found something.
         #[serde(default)]
         force: bool,
+        /// It is a server of the other kind, which tables move from or to, and which gets no statements.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        guest: bool,
     },
     /// Nothing new is placed on a shard, or again.
     DisableShard {
@@ -115,6 +118,9 @@ pub enum Order {
         /// Limits other than the usual ones.
         #[serde(default)]
         limits: LimitChange,
+        /// For tables that come from a guest, or go to one.
+        #[serde(default, skip_serializing_if = "GuestChoices::is_empty")]
+        guests: GuestChoices,
     },
     /// A redistribution gets another goal.
     AimReshard {

@@ -3,6 +3,7 @@
 use catalog::DayWindow;
 use catalog::reshard::{Goal, ReshardLimits, TableProgress};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 fn one_or_several<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     #[derive(Deserialize)]
@@ -88,6 +89,23 @@ pub struct TableRule {
     pub table: String,
     /// What would follow SHARD BY, `SINGLE ON s1` and `REFERENCE` among it.
     pub clause: String,
+}
+
+/// What a DBA has to decide of tables that change the kind of server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct GuestChoices {
+    /// Collations that the other kind lacks, and those that texts get instead.
+    pub collations: BTreeMap<String, String>,
+    /// Tables may go to a guest, where the proxies do not serve them.
+    pub to_guest: bool,
+}
+
+impl GuestChoices {
+    /// True if nothing was chosen.
+    pub fn is_empty(&self) -> bool {
+        *self == GuestChoices::default()
+    }
 }
 
 /// Other limits; what is not given stays.

@@ -21,6 +21,9 @@ pub struct ShardView {
     /// True while it is on its way out of the cluster.
     #[serde(default)]
     pub leaving: bool,
+    /// True for a server of the other kind, whose tables are not served.
+    #[serde(default)]
+    pub guest: bool,
 }
 
 /// How a shard is, as a proxy sees it.

@@ -27,8 +27,8 @@ pub(crate) async fn import_database(
     wanted: WholeDatabase,
 ) -> Result<(Answer, Vec<String>), MetaError> {
     let (catalog, shard) = (cluster.catalog(), &wanted.shard);
-    let handle = cluster.shards.all().get(shard).cloned();
-    let handle = handle.filter(|_| catalog.shard_named(shard).is_some());
+    let handle = cluster.shards.shard_or_guest(shard);
+    let handle = handle.filter(|_| catalog.server_named(shard).is_some());
     let handle = handle.ok_or_else(|| refused(format!("there is no shard {shard}")))?;
     let found = async {
         let mut conn = connect(handle.strongest()).await?;

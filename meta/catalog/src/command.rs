@@ -25,6 +25,20 @@ pub enum Command {
         /// Port of its primary.
         port: u16,
     },
+    /// A new guest, or a new address of one with this name.
+    PutGuest {
+        /// Name.
+        name: String,
+        /// Host of its server.
+        host: String,
+        /// Port of its server.
+        port: u16,
+    },
+    /// A guest leaves, and the tables that are there are forgotten.
+    RemoveGuest {
+        /// Name.
+        name: String,
+    },
     /// No new single tables or databases are placed on the shard; what is there stays served.
     DisableShard {
         /// The shard.
@@ -195,6 +209,8 @@ impl Command {
     pub(crate) fn audit_text(&self) -> Option<String> {
         Some(match self {
             Command::PutShard { name, host, port } => format!("shard {name} is {host}:{port}"),
+            Command::PutGuest { name, host, port } => format!("guest {name} is {host}:{port}"),
+            Command::RemoveGuest { name } => format!("guest {name} has left"),
             Command::DisableShard {
                 name,
                 disabled: true,
@@ -254,6 +270,8 @@ impl Command {
                 | DropSilence { .. }
                 | StartReshard(_)
                 | Reshard { .. }
+                | Command::PutGuest { .. }
+                | Command::RemoveGuest { .. }
         );
         !is_new
     }

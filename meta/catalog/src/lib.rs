@@ -12,6 +12,7 @@ pub mod earlier;
 pub mod function;
 pub mod globals;
 pub mod group;
+pub mod guest;
 pub mod incarnation;
 pub mod job;
 pub mod key;

@@ -185,7 +185,10 @@ pub struct Catalog {
     /// Shards that statements do not use yet: they get the reference tables first.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub joining: BTreeMap<ShardId, Shard>,
-    /// Shards that have left the cluster.
+    /// Servers of the other kind, which tables move from or to: no statement of a client goes there.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub guests: BTreeMap<ShardId, Shard>,
+    /// Shards and guests that have left the cluster.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub left: BTreeMap<ShardId, Shard>,
     /// Tables on their way to other shards.
@@ -276,6 +279,7 @@ impl Catalog {
     pub fn shard_name(&self, id: ShardId) -> &str {
         let beside = || self.joining.get(&id).or_else(|| self.left.get(&id));
         let shard = self.shards.get(&id).or_else(beside);
+        let shard = shard.or_else(|| self.guests.get(&id));
         shard.map_or("?", |s| &s.name)
     }
 

@@ -11,6 +11,7 @@ pub use leave::named_locks;
 
 use crate::command::Rejected;
 use crate::day_window::DayWindow;
+use crate::guest::Translation;
 use crate::job::JobId;
 use crate::model::{AutoIncrement, Catalog, GroupId, Placement, ShardId, Table, TableName};
 use crate::record::{PlacementRecord, TableRecord};
@@ -33,6 +34,9 @@ pub struct Moved {
     /// The same before, for the way back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_increment_before: Option<AutoIncrement>,
+    /// Of a table that comes from a guest, or goes to one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub translation: Option<Arc<Translation>>,
 }
 
 impl Moved {
@@ -53,6 +57,7 @@ impl Moved {
             after,
             auto_increment,
             auto_increment_before: table.auto_increment.clone(),
+            translation: None,
         }
     }
 
@@ -382,6 +387,9 @@ impl Catalog {
             true => moved.auto_increment.clone(),
             false => moved.auto_increment_before.clone(),
         };
+        if let Some(translation) = &moved.translation {
+            record.definition = Some(translation.definition(after).clone());
+        }
         self.put_record(record)
     }
 
@@ -500,6 +508,7 @@ impl Catalog {
             after: PlacementRecord::Reference,
             auto_increment: t.auto_increment.clone(),
             auto_increment_before: t.auto_increment.clone(),
+            translation: None,
         };
         self.start_reshard(&NewReshard {
             text: format!("reference tables for the new shard {}", shard.name),

@@ -31,6 +31,8 @@ pub(crate) struct Stored {
     #[serde(default)]
     joining: BTreeMap<ShardId, Shard>,
     #[serde(default)]
+    guests: BTreeMap<ShardId, Shard>,
+    #[serde(default)]
     left: BTreeMap<ShardId, Shard>,
     #[serde(default)]
     reshards: BTreeMap<JobId, Reshard>,
@@ -63,6 +65,7 @@ impl TryFrom<Stored> for Catalog {
             rules: s.rules.into_iter().collect(),
             jobs: s.jobs,
             joining: s.joining,
+            guests: s.guests,
             left: s.left,
             reshards: s.reshards.into_iter().map(|(n, r)| (n, r.into())).collect(),
             moved: Arc::new(s.moved),

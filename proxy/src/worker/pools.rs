@@ -59,6 +59,10 @@ impl Worker {
         }
         let catalog = self.catalog();
         let name = catalog.shard_name(shard);
+        if catalog.guests.contains_key(&shard) {
+            let guest = name.to_string();
+            return Err(AvailabilityError::OnGuest { guest }.into());
+        }
         let shards = self.shared.shards();
         let unreachable = |why: &str| {
             let (shard, why) = (name.to_string(), why.to_string());

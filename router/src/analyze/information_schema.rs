@@ -267,7 +267,8 @@ fn narrow_to_tables(
 ) -> Result<(), Refusal> {
     let mut last: Option<&TableName> = None;
     for (name, table) in catalog.tables.iter() {
-        if !is_among(&name.database, databases) || !is_among(&name.table, tables) {
+        let is_served = catalog.guest_of(&table.placement).is_none();
+        if !is_served || !is_among(&name.database, databases) || !is_among(&name.table, tables) {
             continue;
         }
         let before = left.len();

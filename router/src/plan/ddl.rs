@@ -60,17 +60,22 @@ pub(super) fn explain(
 
 impl Read<'_> {
     /// The plan of a change of structure.
-    pub(super) fn ddl(self, ddl: &Ddl) -> DdlPlan {
+    pub(super) fn ddl(self, ddl: &Ddl) -> Result<DdlPlan, Refusal> {
         let steps = self.steps(ddl).unwrap_or_default();
+        let mut shards = steps.iter().flat_map(|step| &step.shards);
+        if let Some(guest) = shards.find_map(|s| self.ctx.catalog.guests.get(s)) {
+            let guest = guest.name.clone();
+            return Err(errors::AvailabilityError::OnGuest { guest }.into());
+        }
         let refusal = self.check_ddl(ddl).err();
         // Names that the catalog lacks may be those of sequences or temporary tables.
         let refusal = refusal.filter(|r| r.class() == ErrorClass::Unsupported);
         let ddl = ddl.clone();
-        DdlPlan {
+        Ok(DdlPlan {
             ddl,
             steps,
             refusal,
-        }
+        })
     }
 
     fn check_ddl(&self, ddl: &Ddl) -> Result<(), Refusal> {

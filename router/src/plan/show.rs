@@ -221,7 +221,7 @@ fn others(catalog: &Catalog, db: Option<&str>, home: ShardId) -> Vec<ShardId> {
         .tables
         .iter()
         .filter(|(n, _)| Some(&*n.database) == db);
-    for (_, table) in of_database {
+    for (_, table) in of_database.filter(|(_, t)| catalog.guest_of(&t.placement).is_none()) {
         let away = match &table.placement {
             Placement::Single(s) | Placement::View(s) => (*s != home).then_some(*s),
             Placement::Sharded(s) => {

@@ -27,7 +27,7 @@ pub(crate) enum Verb {
     Import {
         /// Its name.
         name: String,
-        /// The shard.
+        /// The shard, or a guest.
         #[arg(long, value_name = "SHARD")]
         from: String,
         #[command(flatten)]

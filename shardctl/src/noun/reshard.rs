@@ -12,7 +12,7 @@ use crate::cli::{Format, How};
 use crate::client::Client;
 use crate::output::{json, maybe, table};
 use admin_types::order::Order;
-use admin_types::reshard::{LimitChange, ReshardView, ReshardWhat, TableRule};
+use admin_types::reshard::{GuestChoices, LimitChange, ReshardView, ReshardWhat, TableRule};
 use catalog::DayWindow;
 use catalog::past::ReshardRecord;
 use catalog::reshard::Goal;
@@ -62,6 +62,33 @@ pub(crate) struct Moving {
     /// With --spread: they count by their bytes. The sharding keys of all rows are read for that.
     #[arg(long, requires = "spread", conflicts_with = "by_load")]
     by_size: bool,
+    /// For tables that come from a guest or go to one: texts of the collation FROM, which the other kind of
+    /// server lacks, are compared and sorted by TO from then on. Several times for several.
+    #[arg(long, value_name = "FROM=TO", value_parser = two_collations)]
+    collation: Vec<(String, String)>,
+    /// With --rule TABLE 'SINGLE ON GUEST': the table may go to a guest, where no proxy serves it any more.
+    #[arg(long, requires = "rule")]
+    to_guest: bool,
+}
+
+fn two_collations(text: &str) -> Result<(String, String), String> {
+    let example = "name two collations, as in utf8mb4_0900_ai_ci=utf8mb4_unicode_520_ci";
+    let (from, to) = text.split_once('=').ok_or(example)?;
+    Ok((from.to_string(), to.to_string()))
+}
+
+impl Moving {
+    fn order(&self, auto: bool, limits: LimitChange) -> Result<Order, String> {
+        Ok(Order::Reshard {
+            what: self.what.read(self.by_load, self.by_size)?,
+            auto,
+            limits,
+            guests: GuestChoices {
+                collations: self.collation.iter().cloned().collect(),
+                to_guest: self.to_guest,
+            },
+        })
+    }
 }
 
 impl What {
@@ -279,11 +306,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
     };
     match verb {
         Verb::Plan { what } => {
-            let order = Order::Reshard {
-                what: what.what.read(what.by_load, what.by_size)?,
-                auto: false,
-                limits: none(),
-            };
+            let order = what.order(false, none())?;
             let how = How {
                 dry_run: true,
                 yes: false,
@@ -299,11 +322,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             limits,
             how,
         } => {
-            let order = Order::Reshard {
-                what: what.what.read(what.by_load, what.by_size)?,
-                auto: *auto,
-                limits: limits.read(None),
-            };
+            let order = what.order(*auto, limits.read(None))?;
             start(client, order, *wait, how).await
         }
         Verb::Status { job, watch } => status(client, *job, *watch).await,

@@ -32,10 +32,14 @@ pub(crate) enum Verb {
         /// Add it although a check found something critical.
         #[arg(long)]
         force: bool,
+        /// It is of the other kind than the shards (MySQL beside MariaDB, or the reverse): tables can move
+        /// from it and to it, and are not served while they are there.
+        #[arg(long)]
+        guest: bool,
         #[command(flatten)]
         how: How,
     },
-    /// Take shards out of the cluster. Their servers and what they had stay as they are.
+    /// Take shards or guests out of the cluster. Their servers and what they had stay as they are.
     #[command(after_help = "Example:\n  shardctl shard remove s3 s4 --drain")]
     Remove {
         /// Their names.
@@ -82,6 +86,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
             host,
             port,
             force,
+            guest,
             how,
         } => {
             let order = Order::PutShard {
@@ -89,6 +94,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> Shown {
                 host: host.clone(),
                 port: *port,
                 force: *force,
+                guest: *guest,
             };
             let known: Vec<ShardView> = client.get("/v1/shards").await?;
             let moves = known.iter().find(|s| s.name == *name);
@@ -135,7 +141,7 @@ fn check_removable(names: &[String], known: &[ShardView]) -> Result<(), String> 
     }
     match known
         .iter()
-        .any(|s| !s.disabled && !names.contains(&s.name))
+        .any(|s| !s.disabled && !s.guest && !names.contains(&s.name))
     {
         true => Ok(()),
         false => Err("no other shard takes new tables: add or enable one first".to_string()),
@@ -151,10 +157,13 @@ async fn remove(
     let known: Vec<ShardView> = client.get("/v1/shards").await?;
     check_removable(names, &known)?;
     if !how.dry_run {
-        let names = names.join(", ");
-        let question = format!(
-            "The cluster goes on without {names}, and the ways back of redistributions end."
-        );
+        let all = names.join(", ");
+        let mut question =
+            format!("The cluster goes on without {all}, and the ways back of redistributions end.");
+        let keeps_tables = |s: &ShardView| s.guest && s.own_tables > 0 && names.contains(&s.name);
+        if !drain && known.iter().any(keeps_tables) {
+            question += " Tables that are on a guest stay there, and the cluster forgets them.";
+        }
         confirm(&question, how.yes)?;
     }
     let mut how = How {
@@ -167,9 +176,13 @@ async fn remove(
             pause_ms_max,
             ..LimitChange::default()
         };
-        let auto = true;
-        let done =
-            reshard::start_and_end(client, Order::Reshard { what, auto, limits }, &how).await;
+        let order = Order::Reshard {
+            what,
+            auto: true,
+            limits,
+            guests: Default::default(),
+        };
+        let done = reshard::start_and_end(client, order, &how).await;
         // The first step has changed the epoch.
         how.expected_epoch = None;
         done.map(|_| how.dry_run)
@@ -190,7 +203,10 @@ async fn remove(
         let shard = name.clone();
         let is_dry_run = carry_out(ReshardWhat::Remove { shard }, None).await?;
         if client.format == Format::Table && !is_dry_run {
-            println!("{name} is no shard any more; its server can be stopped");
+            match known.iter().any(|s| s.guest && s.name == name) {
+                true => println!("{name} is no guest any more"),
+                false => println!("{name} is no shard any more; its server can be stopped"),
+            }
         }
     }
     Ok(0)
@@ -202,6 +218,7 @@ fn show_shards(client: &Client, list: Vec<ShardView>) -> Shown {
     }
     let row = |s: &ShardView| {
         let state = match (s.leaving, s.disabled) {
+            _ if s.guest => "guest",
             (true, _) => "leaving",
             (_, true) => "disabled",
             _ => "enabled",

@@ -15,6 +15,8 @@ impl Catalog {
         next.epoch += 1;
         match command {
             Command::PutShard { name, host, port } => next.put_shard(name, host, *port)?,
+            Command::PutGuest { name, host, port } => next.put_guest(name, host, *port)?,
+            Command::RemoveGuest { name } => next.remove_guest(name)?,
             Command::DisableShard { name, disabled } => {
                 let found = next.shards.values_mut().find(|s| s.name == *name);
                 let shard = found.ok_or_else(|| Rejected::Missing(format!("shard {name}")))?;
@@ -141,13 +143,11 @@ impl Catalog {
             return Ok(());
         }
         self.check_new_shard()?;
-        // Numbers of shards that have left still stand in names of transactions.
-        let now = || self.shards.values().chain(self.joining.values());
-        let all = || now().chain(self.left.values());
-        let id = ShardId(all().map(|s| s.id.0).max().map_or(1, |last| last + 1));
-        let instances = all().flat_map(Shard::instances);
-        let primary = InstanceId(instances.map(|i| i.id.0).max().map_or(1, |last| last + 1));
-        let shard = Shard::new(id, name, primary, (host, port));
+        if self.guest_named(name).is_some() {
+            return Err(Rejected::Exists(format!("guest {name}")));
+        }
+        let shard = self.numbered(name, (host, port));
+        let id = shard.id;
         match self.join(&shard)? {
             true => self.joining.insert(id, shard),
             false => self.shards.insert(id, shard),
@@ -155,7 +155,19 @@ impl Catalog {
         Ok(())
     }
 
+    /// A shard or guest with numbers that none has had: those of shards that have left still stand in names
+    /// of transactions.
+    pub(crate) fn numbered(&self, name: &str, address: (&str, u16)) -> Shard {
+        let lists = [&self.shards, &self.joining, &self.guests, &self.left];
+        let all = || lists.into_iter().flat_map(|list| list.values());
+        let id = ShardId(all().map(|s| s.id.0).max().map_or(1, |last| last + 1));
+        let instances = all().flat_map(Shard::instances);
+        let primary = InstanceId(instances.map(|i| i.id.0).max().map_or(1, |last| last + 1));
+        Shard::new(id, name, primary, address)
+    }
+
     fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {
+        self.check_no_guest(new)?;
         self.check_free(&new.objects)?;
         self.check_all_stay()?;
         if let Some((id, joining)) = self

@@ -47,6 +47,7 @@ impl Catalog {
             after: PlacementRecord::Reference,
             auto_increment: t.auto_increment.clone(),
             auto_increment_before: t.auto_increment.clone(),
+            translation: None,
         };
         Ok(NewReshard {
             text: format!("the shard {name} leaves the cluster"),

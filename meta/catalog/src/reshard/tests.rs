@@ -50,6 +50,7 @@ fn wanted(c: &Catalog) -> NewReshard {
             after,
             auto_increment: None,
             auto_increment_before: None,
+            translation: None,
         }
     });
     NewReshard {

@@ -1,0 +1,91 @@
+//! By what two copies of a row are compared, on servers of one kind and of two.
+
+use catalog::definition::{Column, TableDefinition, UniqueKey};
+use catalog::guest::Translation;
+use catalog::reshard::Moved;
+use schema::translate::has_other_collation;
+use sql::ident::quote_name;
+use std::sync::Arc;
+
+/// A table on its way from one kind of server to the other.
+#[derive(Debug, Clone)]
+pub(crate) struct Crossing {
+    pub translation: Arc<Translation>,
+    /// Rows go back to where the table was.
+    is_back: bool,
+    /// Rows that differ in a unique key where they serve may be equal in it where they go.
+    pub may_collide: bool,
+}
+
+impl Crossing {
+    pub(crate) fn of(moved: &Moved, is_back: bool) -> Option<Crossing> {
+        let translation = moved.translation.clone()?;
+        let (before, after) = (&translation.before, &translation.after);
+        let differs = |name: &String| {
+            let both = before.column(name).zip(after.column(name));
+            both.is_none_or(|(b, a)| b.generated.is_some() || has_other_collation(b, a))
+        };
+        let may_differ = |k: &UniqueKey| !k.partial.is_empty() || k.columns.iter().any(differs);
+        let may_collide = before.unique_keys.iter().any(may_differ);
+        Some(Crossing {
+            translation,
+            is_back,
+            may_collide,
+        })
+    }
+
+    /// What stands for a column on both kinds; `None` if it is not compared.
+    fn part(&self, c: &Column) -> Option<String> {
+        let name = quote_name(&c.name);
+        // A new copy shows that both servers compute the same. The old one computes as it always did.
+        if c.generated.is_some() && self.is_back {
+            return None;
+        }
+        let next = self.translation.definition(!self.is_back).column(&c.name);
+        if c.base_type() != "json" && next.is_some_and(|n| n.base_type() == "json") {
+            // MySQL stores the document and not its text, as it would have for the client who wrote it.
+            return Some(format!("{name} IS NULL"));
+        }
+        Some(match c.base_type() {
+            "float" | "double" => {
+                // MySQL cuts long numbers short where MariaDB shows all digits. Division by a power of two is
+                // exact, and leaves a short one. The 0.3 keeps round numbers away from where logarithms of
+                // two servers could be rounded to different sides.
+                let number = format!("({name} + 0e0)");
+                let power = format!("GREATEST(FLOOR(LOG2(ABS({number})) - 0.3), -1074)");
+                let power = format!("CAST({power} AS SIGNED)");
+                let exact = format!("CONCAT({power}, ':', {number} / POW(2, {power}))");
+                format!("IFNULL(IF({number} = 0, '0', {exact}), 'null')")
+            }
+            _ => part(c),
+        })
+    }
+}
+
+fn part(c: &Column) -> String {
+    let name = quote_name(&c.name);
+    let value = match c.base_type() {
+        // As text it would lose digits.
+        "float" => format!("{name} + 0e0"),
+        // Together they could be longer than max_allowed_packet, which makes NULL of everything.
+        long if ["text", "blob", "json"].iter().any(|t| long.ends_with(t)) => {
+            format!("SHA2({name}, 256)")
+        }
+        _ => format!("CAST({name} AS BINARY)"),
+    };
+    // The length says where a value ends, whatever it has in it.
+    format!("IFNULL(OCTET_LENGTH({name}), -1), {value}")
+}
+
+/// An expression that is equal for equal rows, and for others nearly never.
+pub(crate) fn fingerprint(table: &TableDefinition, crossing: Option<&Crossing>) -> String {
+    let of_column = |c: &Column| match crossing {
+        Some(crossing) => crossing.part(c),
+        None => c.generated.is_none().then(|| part(c)),
+    };
+    let parts: Vec<_> = table.columns.iter().filter_map(of_column).collect();
+    format!(
+        "CAST(CONV(LEFT(SHA2(CONCAT_WS(',', {}), 256), 16), 16, 10) AS UNSIGNED)",
+        parts.join(", ")
+    )
+}
