@@ -157,6 +157,7 @@ mod tests {
             "boolean" | "boolean?" => json!(true),
             "ReshardWhat" => json!({ "drain": { "shards": ["s1"] } }),
             "ReshardLimits" => json!({ "paused": true }),
+            "GuestChoices?" => json!({ "collations": { "a_ci": "a_bin" }, "to_guest": true }),
             // Rights are read from their names.
             "string" | "string?" => json!("read"),
             other => panic!("no order has a field of type {other}"),
