@@ -3,8 +3,8 @@
 use crate::definers;
 use crate::probe::connect;
 use admin_types::report::{Finding, Severity};
-use catalog::Catalog;
-use schema::trigger;
+use catalog::{Catalog, TableName};
+use schema::{exact, trigger};
 use shard::{Login, ServerConn, ShardError, ShardHandle};
 use sql::ident::{quote_name, quote_string};
 use std::collections::HashMap;
@@ -69,12 +69,7 @@ pub(crate) async fn fill(
         target
             .run(&format!("USE {}", quote_name(&table.name.database)))
             .await?;
-        let name = quote_name(&table.name.table);
-        let show = format!(
-            "SHOW CREATE TABLE {}.{name}",
-            quote_name(&table.name.database)
-        );
-        let made = target.copy(catalog.shard_name(*from), &show, 1).await;
+        let made = target.table(catalog.shard_name(*from), &table.name).await;
         made.map_err(|e| format!("cannot make table {}: {e}", table.name))?;
     }
     for (name, database) in &catalog.databases {
@@ -117,27 +112,33 @@ impl Target<'_> {
         done.map(|_| ()).map_err(|e| e.to_string())
     }
 
-    /// Rows of an answer of another shard.
-    async fn ask(&self, shard: &str, sql: &str) -> Result<Vec<Vec<String>>, String> {
+    async fn source(&self, shard: &str) -> Result<ServerConn, String> {
         let source = self.shards.get(shard);
         let source = source.ok_or_else(|| format!("shard {shard} has no account here"))?;
-        let asked = async {
-            let mut conn = connect(source.strongest()).await?;
-            let answer = conn.run(sql).await?;
-            answer.text_rows().map_err(|e| conn.broken(e))
-        };
-        let rows: Result<_, ShardError> = asked.await;
-        rows.map_err(|e| e.to_string())
+        connect(source.strongest()).await.map_err(|e| e.to_string())
     }
 
-    /// Runs what a SHOW CREATE of another shard says in a column, unless it is there.
+    /// Rows of an answer of another shard.
+    async fn ask(&self, shard: &str, sql: &str) -> Result<Vec<Vec<String>>, String> {
+        let mut conn = self.source(shard).await?;
+        let answer = conn.run(sql).await.map_err(|e| e.to_string())?;
+        answer.text_rows().map_err(|e| conn.broken(e).to_string())
+    }
+
+    /// Runs what a SHOW CREATE of another shard says in a column.
     async fn copy(&mut self, shard: &str, show: &str, column: usize) -> Result<(), String> {
         let rows = self.ask(shard, show).await?;
         let create = rows
             .into_iter()
             .next()
             .and_then(|r| r.into_iter().nth(column));
-        let create = create.unwrap_or_default();
+        self.run(&create.unwrap_or_default()).await
+    }
+
+    /// Makes a view as another shard has it, or a table unless it is there.
+    async fn table(&mut self, shard: &str, name: &TableName) -> Result<(), String> {
+        let create = exact::definition(&mut self.source(shard).await?, name).await;
+        let create = create.map_err(|e| e.to_string())?;
         match create.strip_prefix("CREATE TABLE ") {
             Some(table) => {
                 self.run(&format!("CREATE TABLE IF NOT EXISTS {table}"))

@@ -4,6 +4,7 @@
 use crate::Trouble;
 use crate::conns::Servers;
 use crate::names::{MOVE_DATABASE, quoted};
+use crate::prepare::exact_definition;
 use crate::table::Route;
 use catalog::guest::Translation;
 use catalog::{Catalog, JobId, ShardId, Table, TableDefinition, TableName};
@@ -58,7 +59,6 @@ pub async fn translate(
     let draft = Draft::of(&create, (before, &default), flavors, &usable);
     let unread = || Trouble::new(format!("the definition of {name} could not be read"));
     let draft = draft.ok_or_else(unread)?;
-    found.extend(draft.inexact.iter().map(|why| format!("{name}: {why}")));
     let mut trial = Trial::on(target).await?;
     let (create, shard) = (draft.create(), trial.conn.shard.clone());
     let mut after = match trial.read_back(&create).await? {
@@ -88,8 +88,7 @@ pub async fn translate(
 
 /// SHOW CREATE TABLE, and the collation that new columns get.
 async fn as_it_is(conn: &mut ServerConn, name: &TableName) -> Result<(String, String), Trouble> {
-    let show = format!("SHOW CREATE TABLE {}", quoted(name));
-    let create = conn.run(&show).await?.text_rows()?.concat().pop();
+    let create = exact_definition(conn, name).await?;
     let ask = format!(
         "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
         quote_string(&name.database, false),
@@ -97,7 +96,7 @@ async fn as_it_is(conn: &mut ServerConn, name: &TableName) -> Result<(String, St
     );
     let default = conn.run(&ask).await?.text_rows()?.concat().pop();
     let missing = || Trouble::new(format!("{name} is no table on {}", conn.shard));
-    create.zip(default).ok_or_else(missing)
+    Ok((create, default.ok_or_else(missing)?))
 }
 
 /// Why a collation cannot be had on a server, as it is or as what was chosen for it.

@@ -16,7 +16,6 @@ use crate::store::Place;
 use crate::table::{MovingTable, Route};
 use crate::verify::{Comparison, Doubt};
 use crate::{foreign, images, triggers};
-use catalog::definition::{ForeignKey, Trigger};
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
 use peers::{Patience, Peers, Wanted};
@@ -87,30 +86,42 @@ async fn undo_on(servers: &Servers, route: &Route, shard: ShardId) -> Result<(),
     if has_foreign_keys(route) {
         conn.run(foreign::SETTINGS).await?;
     }
+    let (mut renames, mut back) = (Vec::new(), Vec::new());
     for table in &route.tables {
         let there = Names {
             own: exists(&mut conn, &table.name).await?,
             away: exists(&mut conn, &table.away).await?,
             next: exists(&mut conn, &table.next).await?,
         };
+        if there.next {
+            foreign::take(&mut conn, table, &table.next).await?;
+        }
         let gives = !table.stays && table.holders.contains(&shard);
         let pairs = put_back(there, gives, table.targets.contains(&shard));
-        if pairs.is_empty() {
-            continue;
-        }
-        if there.own {
+        if there.own && !pairs.is_empty() {
             triggers::take(&mut conn, table).await?;
-            foreign::take(&mut conn, table).await?;
+            foreign::take(&mut conn, table, &table.name).await?;
         }
         let named = |name: &Name| match name {
             Name::Own => quoted(&table.name),
             Name::Away => quoted(&table.away),
             Name::Next => table.next(),
         };
-        let pairs = pairs.iter();
-        let pairs = pairs.map(|(from, to)| format!("{} TO {}", named(from), named(to)));
-        let pairs = pairs.collect::<Vec<_>>().join(", ");
-        conn.run(&format!("RENAME TABLE {pairs}")).await?;
+        back.extend(pairs.contains(&(Name::Away, Name::Own)).then_some(table));
+        renames.extend(
+            pairs
+                .iter()
+                .map(|(a, b)| format!("{} TO {}", named(a), named(b))),
+        );
+    }
+    let copies: Vec<_> = back.iter().map(|t| (&t.name, &t.away)).collect();
+    for table in &back {
+        foreign::give_ahead(&mut conn, &table.away, &table.foreign_keys, &copies).await?;
+    }
+    if !renames.is_empty() {
+        // At once: an application that writes past the proxies finds all of them, or none.
+        conn.run(&format!("RENAME TABLE {}", renames.join(", ")))
+            .await?;
     }
     // All of them are there by now.
     let serves = |t: &&MovingTable| !t.stays && t.holders.contains(&shard);
@@ -137,20 +148,58 @@ pub(crate) async fn lock(
     }
 }
 
-/// Foreign keys and triggers that a copy is to have.
-type Kept<'t> = (&'t [ForeignKey], &'t [Trigger]);
-
-/// Those of a serving copy before it is renamed away.
-fn of_what_goes(table: &MovingTable, shard: ShardId) -> Option<Kept<'_>> {
-    table.holders.contains(&shard).then_some((&[], &[]))
+/// What is done with foreign keys and triggers around the two renamings.
+#[derive(Debug, Clone, Copy)]
+enum Moment {
+    BeforeAway,
+    BehindAway,
+    BeforeIn,
+    BehindIn,
 }
 
-/// Those of a copy that has the table's name now.
-fn of_what_comes(table: &MovingTable, shard: ShardId) -> Option<Kept<'_>> {
-    // Statements wait: a copy that is to have none is not asked.
-    let has_some = !table.foreign_keys.is_empty() || !table.triggers.is_empty();
-    let has_come = table.targets.contains(&shard);
-    (has_come && has_some).then_some((&table.foreign_keys, &table.triggers))
+impl Moment {
+    /// Statements wait: a copy that is to have none is not asked.
+    async fn on(self, route: &Route, shard: ShardId, conn: &mut ServerConn) -> Result<(), Trouble> {
+        let tables: Vec<_> = match self {
+            Moment::BeforeAway | Moment::BehindAway => going(route, shard).collect(),
+            Moment::BeforeIn | Moment::BehindIn => coming(route, shard, conn.is_guest).collect(),
+        };
+        let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.next)).collect();
+        for table in &tables {
+            let (name, keys) = (&table.name, &table.foreign_keys);
+            match self {
+                Moment::BeforeAway => {
+                    if foreign::clashes(table, &route.tables) {
+                        foreign::take(conn, table, name).await?;
+                    }
+                    triggers::take_known(conn, table).await?;
+                }
+                Moment::BehindAway => foreign::take(conn, table, &table.away).await?,
+                Moment::BeforeIn => foreign::give_ahead(conn, &table.next, keys, &copies).await?,
+                Moment::BehindIn => {
+                    if !keys.is_empty() {
+                        foreign::bring(conn, name, keys).await?;
+                    }
+                    if !table.triggers.is_empty() {
+                        triggers::bring(conn, name, &table.triggers).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Tables whose serving copy a shard gives away.
+fn going(route: &Route, shard: ShardId) -> impl Iterator<Item = &MovingTable> {
+    let tables = route.tables.iter();
+    tables.filter(move |t| t.holders.contains(&shard))
+}
+
+/// Tables whose next copy takes the name on a shard during the attempt; for guests see [`crate::arrival`].
+fn coming(route: &Route, shard: ShardId, is_guest: bool) -> impl Iterator<Item = &MovingTable> {
+    let tables = route.tables.iter();
+    tables.filter(move |t| t.targets.contains(&shard) && !is_guest)
 }
 
 fn has_foreign_keys(route: &Route) -> bool {
@@ -323,28 +372,10 @@ impl<'r> Cutover<'r> {
         all(renamed.await).map(drop)
     }
 
-    /// Those of each table that has some, to what is wanted on a shard.
-    async fn bring_kept(
-        &mut self,
-        wanted: fn(&MovingTable, ShardId) -> Option<Kept<'_>>,
-    ) -> Result<(), Trouble> {
-        let tables = &self.route.tables;
-        let brought = on_all(&mut self.conns, |shard, conn| async move {
-            for table in tables {
-                let Some((keys, triggers)) = wanted(table, shard) else {
-                    continue;
-                };
-                if !table.foreign_keys.is_empty() {
-                    foreign::bring(conn, &table.name, keys).await?;
-                }
-                match triggers.is_empty() {
-                    true => triggers::take_known(conn, table).await?,
-                    false => triggers::bring(conn, &table.name, triggers).await?,
-                }
-            }
-            Ok(())
-        });
-        all(brought.await).map(drop)
+    async fn at(&mut self, moment: Moment) -> Result<(), Trouble> {
+        let route = self.route;
+        let done = on_all(&mut self.conns, |shard, conn| moment.on(route, shard, conn));
+        all(done.await).map(drop)
     }
 
     async fn log_positions(&mut self) -> Result<BTreeMap<ShardId, Option<LogPosition>>, Trouble> {
@@ -361,13 +392,13 @@ impl<'r> Cutover<'r> {
             turns.push(lane.turn.lock().await);
         }
         let here = |shard| {
-            let held = route.tables.iter().filter(|t| t.holders.contains(&shard));
+            let held = going(route, shard);
             held.map(|t| (t.name.clone(), t.away.clone())).collect()
         };
-        self.bring_kept(of_what_goes).await?;
+        self.at(Moment::BeforeAway).await?;
         self.rename(until, here).await?;
         shared.is_away.set(true);
-        Ok(())
+        self.at(Moment::BehindAway).await
     }
 
     /// Copies what has changed until little is left of it, so that it takes a small part of the pause. No
@@ -449,18 +480,19 @@ impl<'r> Cutover<'r> {
 
     /// The next copies take the tables' names. Where the others then follow them, they begin here.
     pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), Trouble> {
-        let (route, lanes) = (self.route, self.lanes);
+        let (servers, route, lanes) = (self.servers, self.route, self.lanes);
         let mut turns = Vec::new();
         for lane in lanes.values() {
             turns.push(lane.turn.lock().await);
         }
         let here = |shard| {
-            let got = route.tables.iter().filter(|t| t.targets.contains(&shard));
+            let got = coming(route, shard, servers.is_guest(shard));
             got.map(|t| (t.next.clone(), t.name.clone())).collect()
         };
         self.bring_counters().await?;
+        self.at(Moment::BeforeIn).await?;
         self.rename(until, here).await?;
-        self.bring_kept(of_what_comes).await?;
+        self.at(Moment::BehindIn).await?;
         let back = Place {
             serving: route.serving.other(),
             ..self.shared.place

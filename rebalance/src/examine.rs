@@ -287,9 +287,10 @@ async fn of_tables(
     Ok(())
 }
 
-/// True for `enum('a','')`.
+/// True for `enum('a','')` and `set('a','')`.
 fn has_empty_member(data_type: &str) -> bool {
-    let mut rest = data_type.strip_prefix("enum(").unwrap_or_default();
+    let list = data_type.strip_prefix("enum(");
+    let mut rest = list.or(data_type.strip_prefix("set(")).unwrap_or_default();
     while let Some(text) = rest.strip_prefix('\'') {
         // Two quotes inside of a text are one.
         let (mut end, bytes) = (0, text.as_bytes());
@@ -338,8 +339,8 @@ fn of_definition(
     };
     if let Some(c) = d.columns.iter().find(|c| has_empty_member(&c.data_type)) {
         out.push(format!(
-            "{name}.{} has '' among the values of its ENUM, which could not be told from the value \
-             of a wrong one: take it out of the list",
+            "{name}.{} has '' among the values of its ENUM or SET, which could not be told from no \
+             value or a wrong one: take it out of the list",
             c.name
         ));
     }
@@ -361,6 +362,7 @@ mod tests {
         for (data_type, has) in [
             ("enum('a','')", true),
             ("enum('')", true),
+            ("set('a','')", true),
             ("enum('','b')", true),
             ("enum('a','''','b,''')", false),
             ("varchar(3)", false),

@@ -47,19 +47,22 @@ impl Crossing {
             return Some(format!("{name} IS NULL"));
         }
         Some(match c.base_type() {
-            "float" | "double" => {
-                // MySQL cuts long numbers short where MariaDB shows all digits. Division by a power of two is
-                // exact, and leaves a short one. The 0.3 keeps round numbers away from where logarithms of
-                // two servers could be rounded to different sides.
-                let number = format!("({name} + 0e0)");
-                let power = format!("GREATEST(FLOOR(LOG2(ABS({number})) - 0.3), -1074)");
-                let power = format!("CAST({power} AS SIGNED)");
-                let exact = format!("CONCAT({power}, ':', {number} / POW(2, {power}))");
-                format!("IFNULL(IF({number} = 0, '0', {exact}), 'null')")
-            }
+            "float" | "double" => format!("IFNULL({}, 'null')", floating(&name)),
             _ => part(c),
         })
     }
+}
+
+/// A floating-point number to its last bit.
+fn floating(name: &str) -> String {
+    // Its text may lack digits: FLOAT and DOUBLE(M,D) show fewer, and MySQL cuts that of an expression to 22
+    // characters. Division by a power of two is exact, and leaves a short one. The 0.3 keeps round numbers
+    // away from where logarithms of two servers could be rounded to different sides.
+    let number = format!("({name} + 0e0)");
+    let power = format!("GREATEST(FLOOR(LOG2(ABS({number})) - 0.3), -1074)");
+    let power = format!("CAST({power} AS SIGNED)");
+    let exact = format!("CONCAT({power}, ':', {number} / POW(2, {power}))");
+    format!("IF({number} = 0, '0', {exact})")
 }
 
 fn part(c: &Column) -> String {
@@ -67,6 +70,9 @@ fn part(c: &Column) -> String {
     let value = match c.base_type() {
         // As text it would lose digits.
         "float" => format!("{name} + 0e0"),
+        "double" => floating(&name),
+        // Two values may have one text.
+        "enum" | "set" => format!("CAST({name} AS BINARY), CAST({name} AS UNSIGNED)"),
         // Together they could be longer than max_allowed_packet, which makes NULL of everything.
         long if ["text", "blob", "json"].iter().any(|t| long.ends_with(t)) => {
             format!("SHA2({name}, 256)")
@@ -81,7 +87,16 @@ fn part(c: &Column) -> String {
 pub(crate) fn fingerprint(table: &TableDefinition, crossing: Option<&Crossing>) -> String {
     let of_column = |c: &Column| match crossing {
         Some(crossing) => crossing.part(c),
-        None => c.generated.is_none().then(|| part(c)),
+        None if c.generated.is_some() => None,
+        // MySQL's documents may hold dates, decimals and bytes, of which their text makes other values.
+        None if c.base_type() == "json" => {
+            let name = quote_name(&c.name);
+            Some(format!(
+                "{}, {name} = CAST(CAST({name} AS CHAR) AS JSON)",
+                part(c)
+            ))
+        }
+        None => Some(part(c)),
     };
     let parts: Vec<_> = table.columns.iter().filter_map(of_column).collect();
     format!(

@@ -1,12 +1,13 @@
 //! Foreign keys of tables that move. Only the copy that serves has them: the other one lacks the changes of
-//! the last moment, and would keep clients from changing rows that are referred to.
+//! the last moment, and would keep clients from changing rows that are referred to. A copy gets them before
+//! it takes the table's name and loses them behind that, for applications that write past the proxies.
 
 use crate::Trouble;
 use crate::conns::Servers;
 use crate::names::{MOVE_DATABASE, quoted};
 use crate::table::{MovingTable, Route};
 use catalog::definition::{Action, ForeignKey};
-use catalog::{Catalog, Placement, TableName};
+use catalog::{Catalog, Placement, SameName, TableName};
 use schema::read::{Reference, own_foreign_keys, references};
 use shard::ServerConn;
 use sql::ident::quote_name;
@@ -22,8 +23,7 @@ pub(crate) async fn bring(
     wanted: &[ForeignKey],
 ) -> Result<(), Trouble> {
     if conn.is_guest && wanted.is_empty() {
-        // Applications write there until the tables are renamed, and must not find them without their keys.
-        // All tables that these connect are renamed together, and the keys go with them.
+        // All tables that these connect leave a guest together, so its copies can stay as they were.
         return Ok(());
     }
     let there = own_foreign_keys(conn, name).await?;
@@ -41,12 +41,52 @@ pub(crate) async fn bring(
     Ok(())
 }
 
-/// Takes them from a table that has some.
-pub(crate) async fn take(conn: &mut ServerConn, table: &MovingTable) -> Result<(), Trouble> {
+/// Takes them from a copy of a table that has some.
+pub(crate) async fn take(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    copy: &TableName,
+) -> Result<(), Trouble> {
     match table.foreign_keys.is_empty() {
         true => Ok(()),
-        false => bring(conn, &table.name, &[]).await,
+        false => bring(conn, copy, &[]).await,
     }
+}
+
+/// Gives them to a copy that is about to get the table's name. `copies` are renamed with it: the name of each
+/// table, and the one that its copy has now. What the server refuses here is added behind the renaming.
+pub(crate) async fn give_ahead(
+    conn: &mut ServerConn,
+    copy: &TableName,
+    keys: &[ForeignKey],
+    copies: &[(&TableName, &TableName)],
+) -> Result<(), Trouble> {
+    // Those that were renamed with it may have other names meanwhile.
+    if keys.is_empty() || !own_foreign_keys(conn, copy).await?.is_empty() {
+        return Ok(());
+    }
+    let mut keys = keys.to_vec();
+    for key in &mut keys {
+        if let Some((_, parent)) = copies.iter().find(|(name, _)| **name == key.table) {
+            key.table = TableName::clone(parent);
+        }
+    }
+    match bring(conn, copy, &keys).await {
+        Err(e) if e.is_refusal() && !e.is_for_lock() => Ok(()),
+        done => done,
+    }
+}
+
+/// True if a key of a table has the name of another's: the database of the copies takes each name once.
+pub(crate) fn clashes(table: &MovingTable, all: &[MovingTable]) -> bool {
+    let others = all.iter().filter(|t| t.id != table.id);
+    let mut theirs = others.flat_map(|t| &t.foreign_keys);
+    theirs.any(|k| {
+        table
+            .foreign_keys
+            .iter()
+            .any(|own| own.name.is_name(&k.name))
+    })
 }
 
 /// Gives a table its foreign keys again after an attempt that was given up. One that the server does not take

@@ -1,6 +1,7 @@
 //! One redistribution, from what the catalog says of it to its next step.
 
 use crate::Trouble;
+use crate::arrival;
 use crate::attempt::{HeldTables, carry_out, propose};
 use crate::conns::Servers;
 use crate::cutover::undo;
@@ -84,7 +85,10 @@ pub(crate) async fn run(cx: Context) -> Result<(), Trouble> {
                 cx.meta.propose(forget, None).await?;
             }
             Duty::Leave => leave(&cx).await?,
-            Duty::Work if reshard.phase.is_switched() => work(&cx, route()?, None).await?,
+            Duty::Work if reshard.phase.is_switched() => {
+                arrival::on_all((&cx.servers, &catalog), &reshard).await?;
+                work(&cx, route()?, None).await?;
+            }
             Duty::Work => match cx.copying.clone().try_acquire_owned() {
                 Ok(turn) => work(&cx, route()?, Some(turn)).await?,
                 Err(_) => {

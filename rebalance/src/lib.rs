@@ -12,6 +12,7 @@
 
 pub mod across;
 pub mod advice;
+mod arrival;
 mod attempt;
 mod cascade;
 mod changing;
@@ -93,6 +94,12 @@ impl Trouble {
     pub(crate) fn in_use(text: String) -> Self {
         let code = Some(WAITED_IN_VAIN[0]);
         Self { text, code }
+    }
+
+    /// The same, with what it was about in front.
+    pub(crate) fn about(mut self, what: &str) -> Self {
+        self.text = format!("{what}: {}", self.text);
+        self
     }
 
     /// A server has refused a statement.

@@ -6,9 +6,9 @@ use crate::conns::{Role, Servers};
 use crate::names::{Copy, MOVE_DATABASE, quoted};
 use crate::store::Place;
 use crate::table::{MovingTable, Route};
-use crate::triggers;
+use crate::{arrival, triggers};
 use catalog::SameName;
-use catalog::{Catalog, Reshard, ShardId};
+use catalog::{Catalog, Reshard, ShardId, TableName};
 use router::traits::is_word;
 use schema::foreign_key::without;
 use shard::{LogPosition, ServerConn};
@@ -115,17 +115,23 @@ pub(crate) fn beyond_copies(create: &str, flavor: Flavor) -> Option<&'static str
     )
 }
 
+/// SHOW CREATE TABLE, with all that it does not show.
+pub(crate) async fn exact_definition(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<String, Trouble> {
+    let read = schema::exact::definition(conn, name).await;
+    read.map_err(|e| Trouble::from(e).about(&format!("the exact definition of {name}")))
+}
+
 /// CREATE TABLE of the next copy, as a shard has the serving one.
 pub(crate) async fn definition(
     conn: &mut ServerConn,
     table: &MovingTable,
 ) -> Result<String, Trouble> {
-    let sql = format!("SHOW CREATE TABLE {}", quoted(&table.name));
-    let answer = conn.run(&sql).await?;
-    let rows = answer.text_rows()?;
-    let create = rows.first().and_then(|r| r.get(1));
+    let create = exact_definition(conn, &table.name).await?;
     let name = format!("CREATE TABLE {} ", quote_name(&table.name.table));
-    let rest = create.and_then(|c| c.strip_prefix(&name));
+    let rest = create.strip_prefix(&name);
     let rest = rest.ok_or_else(|| Trouble::new(format!("{} is no table there", table.name)))?;
     let own = without(rest).ok_or_else(|| {
         let text = format!("the definition of {} could not be read", table.name);
@@ -209,6 +215,8 @@ async fn clean_up_on(
     shard: ShardId,
 ) -> Result<(), Trouble> {
     let (job, mut conn) = (servers.job, servers.open(shard, Role::Prepare).await?);
+    // The copy that serves must not be among those that are dropped.
+    arrival::on((servers, catalog), reshard, (shard, &mut conn)).await?;
     let moved = reshard.asked.tables.iter();
     let ids = moved.filter_map(|t| Some(catalog.tables.get(&t.name)?.id));
     for id in ids {

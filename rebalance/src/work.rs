@@ -1,6 +1,7 @@
 //! Rows on their way in one direction: copied, followed, compared, and switched when that is wanted.
 
 use crate::Trouble;
+use crate::arrival;
 use crate::attempt::{Ended, carry_out};
 use crate::changing::Changing;
 use crate::conns::Role;
@@ -345,6 +346,9 @@ impl<'c> Work<'c> {
                 tracing::info!(job = cx.job().0, ?waited, "tables have switched");
                 cx.report.switched(waited);
                 self.tasks.shutdown().await;
+                if let Some((catalog, now)) = cx.now() {
+                    arrival::insist((&cx.servers, &catalog), &now, &cx.report).await;
+                }
                 Ok(true)
             }
             Ended::GivenUp(trouble) => {

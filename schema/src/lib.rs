@@ -4,6 +4,7 @@
 
 mod column;
 pub mod difference;
+pub mod exact;
 pub mod foreign_key;
 pub mod key;
 mod quoting;

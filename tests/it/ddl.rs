@@ -302,6 +302,14 @@ async fn tables_change_their_names_on_all_shards_at_once() {
     let swap = "RENAME TABLE ra TO old, other TO ra";
     let (code, text) = error_of(&mut c, swap).await;
     assert!(code == 1235 && text.contains("sharding rule"), "{text}");
+    for sql in [
+        "CREATE TABLE here (id INT) SHARD BY SINGLE ON s1",
+        "CREATE TABLE there (id INT) SHARD BY SINGLE ON s2",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    let taken = error_of(&mut c, "ALTER TABLE here RENAME TO there").await;
+    assert_eq!(taken.0, 1050);
     for sql in ["RENAME TABLE ra TO old", "RENAME TABLE other TO ra"] {
         c.query_drop(sql).await.unwrap();
     }

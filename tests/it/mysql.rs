@@ -2,6 +2,7 @@
 //! SHARDWRIGHT_MYSQL=DIR and the feature mysql-server (`make test-mysql` does all three). Without the
 //! feature this is no test, so that nobody takes what was not run for a pass.
 
+mod compared;
 mod dump;
 mod guests;
 mod recovery;
@@ -327,6 +328,7 @@ async fn rows_move_between_mysql_servers() {
         crate::shardctl::at(proxy.admin, &all)
     };
     a_switch_is_checked_and_does_not_queue(&mut c, &servers[0], ctl).await;
+    compared::a_copy_with_the_same_text_differs(&mut c, ctl).await;
     let writer = async {
         let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
         for n in 3_001..=4_000 {
@@ -357,4 +359,9 @@ async fn rows_move_between_mysql_servers() {
     let mut first = connect(servers[0].port).await;
     let left = first.query_first("SELECT COUNT(*) FROM m.t").await.unwrap();
     assert_eq!(left, Some(0));
+    let start = |args: &[&str]| {
+        let (code, text) = ctl(&[&["start"], args].concat());
+        assert_eq!(code, 0, "{text}");
+    };
+    crate::reshard::unshown::tables_are_made_again(&mut c, start).await;
 }

@@ -20,6 +20,7 @@ mod one_key;
 mod orders;
 mod prerequisites;
 mod trapped;
+pub mod unshown;
 
 use crate::cluster::{Cluster, connect, error_of, try_connect};
 use crate::configured::servers_of;

@@ -4,7 +4,7 @@
 use super::{Broken, Wanted, import, refused};
 use crate::Cluster;
 use crate::probe::connect;
-use catalog::{Answer, TableName};
+use catalog::{Answer, Placement, TableName};
 use meta_client::MetaError;
 use schema::read;
 use sql::shard_by::{Rule, ShardBy};
@@ -38,10 +38,15 @@ pub(crate) async fn import_database(
     let mut answer = Answer::Done {
         epoch: catalog.epoch,
     };
-    let (mut notes, mut imported) = (Vec::new(), 0);
+    let (mut notes, mut taken, mut imported) = (Vec::new(), Vec::new(), 0);
     for (table, info) in found {
         let name = TableName::new(&wanted.name, &table);
-        if catalog.tables.contains_key(&name) {
+        if let Some(known) = catalog.tables.get(&name) {
+            let is_another = match &known.placement {
+                Placement::Single(id) | Placement::View(id) => catalog.shard_name(*id) != shard,
+                _ => catalog.guest_named(shard).is_some(),
+            };
+            taken.extend(is_another.then_some(name.to_string()));
             continue;
         }
         if info.definition.view.is_some() {
@@ -72,7 +77,12 @@ pub(crate) async fn import_database(
         notes.push(format!("{name}: on {shard}"));
         imported += 1;
     }
+    let left_out =
+        |name| format!("{name} is NOT imported: the cluster has another table of that name");
+    let taken: Vec<_> = taken.iter().map(left_out).collect();
+    notes.extend(taken.iter().cloned());
     match imported {
+        0 if !taken.is_empty() => Err(refused(taken.join("; "))),
         0 => Err(refused(format!(
             "{shard} has no table in {} that the catalog does not know",
             wanted.name

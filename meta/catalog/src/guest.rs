@@ -60,6 +60,13 @@ impl Catalog {
         if shards.any(|s| s.name == name) {
             return Err(Rejected::Exists(format!("shard {name}")));
         }
+        let mut guests = self.guests.values();
+        if let Some(same) = guests.find(|g| g.primary().address() == (host, port)) {
+            return Err(Rejected::Exists(format!(
+                "guest {} at {host}:{port}",
+                same.name
+            )));
+        }
         let guest = self.numbered(name, (host, port));
         self.guests.insert(guest.id, guest);
         Ok(())
@@ -122,6 +129,7 @@ mod tests {
         assert_eq!(c.shard_ids(), [ShardId(1)]);
         assert_eq!(c.shard_name(ShardId(2)), "old");
         assert!(c.apply(&put("old", false)).is_err() && c.apply(&put("s1", true)).is_err());
+        assert!(c.apply(&put("twice", true)).is_err());
         let beside = c.apply(&put("s2", false)).unwrap();
         assert_eq!(beside.shard_ids(), [ShardId(1), ShardId(3)]);
         c.insert_table(Table {

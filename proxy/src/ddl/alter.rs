@@ -1,9 +1,9 @@
 //! ALTER TABLE and indexes: what the sharding key allows, then a job, then a fresh look at the table.
 
-use super::Change;
 use super::create::Wanted;
 use super::progress::Running;
 use super::read_again::referring;
+use super::{Change, exists};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
@@ -39,6 +39,10 @@ impl Change<'_> {
         }
         match renamed {
             Some(to) => {
+                // The shards of the table do not see one of that name elsewhere.
+                if self.find(&to).is_some_and(|other| other.id != entry.id) {
+                    return Err(exists(&to).into());
+                }
                 let renames = vec![(name.clone(), to.clone())];
                 let placements = [(to.clone(), entry.placement.clone())];
                 let step = JobStep {

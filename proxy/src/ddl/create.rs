@@ -6,7 +6,7 @@ use crate::session::Stop;
 use crate::session::waiting::unless_ended;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
-use errors::{ClientError, DdlError, RuleObstacle};
+use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
 use futures_util::future::try_join_all;
 use router::names::{Common, named};
 use router::plan::ddl::check::check_definition;
@@ -54,6 +54,10 @@ impl Change<'_> {
             }
             if !t.or_replace {
                 return Err(exists(&name).into());
+            }
+            if let Some(guest) = catalog.guest_of(&old.placement) {
+                let guest = guest.name.clone();
+                return Err(AvailabilityError::OnGuest { guest }.into());
             }
             if !matches!(old.placement, Placement::Single(_)) {
                 let table = name.to_string();

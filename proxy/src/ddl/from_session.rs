@@ -8,7 +8,7 @@ use crate::exec::temporary::quoted;
 use crate::exec::{Run, leased, transaction, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{Done, Outcome, Session, Stop};
-use catalog::ShardId;
+use catalog::{ShardId, TableName};
 use router::plan::ddl::check::check_definition;
 use sql::Op;
 use sql::cursor::Cursor;
@@ -105,8 +105,9 @@ async fn copy(
     (home, interim): (ShardId, &str),
     run: Run<'_>,
 ) -> Result<(), Stop> {
+    let made = TableName::new(Change::of(s).full_name(&t.table)?.database, INTERIM);
     let conn = s.branches.held(home)?.conn()?;
-    let definition = schema::with_backticks(conn.table_definition(interim).await?);
+    let definition = schema::exact::definition(conn, &made).await?;
     let definition = definition.find('(').map_or("", |at| &definition[at..]);
     let table = quoted(&t.table);
     create(s, &format!("CREATE TABLE {table} {definition}"), run).await?;

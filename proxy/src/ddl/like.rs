@@ -29,11 +29,14 @@ impl Change<'_> {
             return Ok(None);
         };
         let mut conn = self.connect_strongest(*from).await?;
-        let quoted = quote_qualified(&like.database, &like.table);
-        let create = conn.table_definition(&quoted).await?;
+        let create = schema::exact::definition(&mut conn, &like).await?;
         let head = format!("CREATE TABLE {} ", quote_name(&like.table));
         let rest = create.strip_prefix(&head).and_then(without);
         Ok(rest.map(|rest| {
+            let rest = match self.worker.flavor.get().mariadb {
+                true => rest,
+                false => without_names_of_checks(&rest),
+            };
             let condition = if t.if_not_exists {
                 "IF NOT EXISTS "
             } else {
@@ -43,6 +46,18 @@ impl Change<'_> {
             format!("CREATE TABLE {condition}{name} {}", without_next_id(&rest))
         }))
     }
+}
+
+/// MySQL takes each name once in a database, and gives others at LIKE. Each check has a line of its own.
+fn without_names_of_checks(create: &str) -> String {
+    let of_line = |line: &str| {
+        let named = line.strip_prefix("  CONSTRAINT `");
+        match named.and_then(|rest| rest.split_once("` CHECK (")) {
+            Some((_, check)) => format!("  CHECK ({check}"),
+            None => line.to_string(),
+        }
+    };
+    create.split_inclusive('\n').map(of_line).collect()
 }
 
 /// The new table begins with ids of its own. The options stand behind the parenthesis that begins a line.

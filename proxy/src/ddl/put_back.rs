@@ -59,11 +59,10 @@ impl Change<'_> {
     pub(super) async fn definition_on(&self, shard: ShardId, name: &TableName) -> Option<String> {
         let read = async {
             let mut conn = self.connect_strongest(shard).await?;
-            conn.table_definition(&quote_qualified(&name.database, &name.table))
-                .await
+            schema::exact::definition(&mut conn, name).await
         };
         let read = tokio::time::timeout(self.patience(), read).await.ok()?;
-        read.ok().map(schema::with_backticks)
+        read.ok()
     }
 
     /// After a job that is done on some shards: what the client gets instead of the error that says so, if

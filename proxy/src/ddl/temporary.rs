@@ -122,9 +122,20 @@ async fn copy(
         }
         return Ok(None);
     };
-    let Some(definition) = definition(s, shard, like).await? else {
+    let Some(mut definition) = definition(s, shard, like).await? else {
         return Ok(None);
     };
+    if schema::exact::may_be_inexact(&definition) {
+        let like = Change::of(s).full_name(like)?;
+        // A transaction may not be allowed the temporary table that this takes.
+        transaction::commit_all(s).await?;
+        let conn = s
+            .branches
+            .acquire(&s.worker, &s.client, shard, false)
+            .await?
+            .conn()?;
+        definition = schema::exact::definition(conn, &like).await?;
+    }
     let columns = definition.find('(').map_or("", |at| &definition[at..]);
     let or_replace = if t.or_replace { "OR REPLACE " } else { "" };
     let if_not_exists = if t.if_not_exists {

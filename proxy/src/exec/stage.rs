@@ -213,7 +213,7 @@ async fn stand_ins(
             }
             let shard = home(table, copies.scratch);
             let mut sources = Sources::new(worker, client, branches, (1, false));
-            let create = create_of(sources.conn(shard).await?, name).await?;
+            let create = create_of(&mut sources, shard, name).await?;
             let target = target_of((&create, worker.flavor.get()), name, staged)?;
             scratch
                 .create(name, &target.columns, &target.create)

@@ -7,6 +7,8 @@ use crate::shadow::Definition;
 use crate::weights::charset_of;
 use catalog::definition::{Column, TableDefinition};
 use sql::lexer::{Op, TokenKind};
+use sql::literal::unescape;
+use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
 
@@ -41,8 +43,6 @@ pub struct Draft {
     items: Vec<DraftItem>,
     /// What stands behind them.
     options: String,
-    /// What its server has not shown as it is, with what to do.
-    pub inexact: Vec<String>,
 }
 
 impl Draft {
@@ -54,12 +54,15 @@ impl Draft {
         [from, to]: [Flavor; 2],
         chosen: &Collations,
     ) -> Option<Draft> {
-        let text = &without(create)?;
+        let text = &match to.mariadb {
+            true => without_introducers(&without(create)?, from)?,
+            false => without(create)?,
+        };
         let lexed = Lexed::new(text.as_bytes(), LexMode::default(), from).ok()?;
         let tokens = &lexed.tokens;
         let words = Words(Definition { text, tokens });
         let (ranges, behind) = words.0.items()?;
-        let (mut items, mut inexact) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
         for range in ranges {
             let name = words
                 .0
@@ -70,22 +73,11 @@ impl Draft {
                 items.push(words.key_or_check(range, to));
                 continue;
             };
-            if words.may_lack_letters(range.clone(), column) {
-                inexact.push(format!(
-                    "the default or the values of {} have a ? or bytes that may stand for others, which its \
-                     server does not show: change them for the move",
-                    column.name
-                ));
-            }
             items.push(words.column(range, (column, chosen.of(&column.collation)), to));
         }
         let rest = words.options(behind..tokens.len());
         let options = format!("DEFAULT {} {rest}", collated(chosen.of(default)));
-        Some(Draft {
-            items,
-            options,
-            inexact,
-        })
+        Some(Draft { items, options })
     }
 
     /// What follows `CREATE TABLE name`.
@@ -109,6 +101,35 @@ impl Draft {
         items.sort_by_key(|i| i.need);
         items
     }
+}
+
+/// MySQL shows each text of an expression with its character set in front. MariaDB would store `_utf8mb4'é'`
+/// as `'xC3xA9'`, and say nothing.
+fn without_introducers(create: &str, flavor: Flavor) -> Option<String> {
+    let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok()?;
+    let mut splices = Splices::default();
+    for pair in lexed.tokens.windows(2) {
+        let (word, literal) = (create.get(pair[0].range())?, create.get(pair[1].range())?);
+        let Some(charset) = word.strip_prefix('_') else {
+            continue;
+        };
+        let digits = match pair[1].kind {
+            TokenKind::Str if charset.starts_with("utf8") => {
+                splices.replace(pair[0].range(), "");
+                continue;
+            }
+            TokenKind::Str if !literal.is_ascii() => {
+                let bytes = unescape(literal.as_bytes(), LexMode::default())?;
+                let digits: String = bytes.iter().map(|b| format!("{b:02X}")).collect();
+                format!("x'{digits}'")
+            }
+            TokenKind::Hex => literal.to_string(),
+            _ => continue,
+        };
+        let both = pair[0].range().start..pair[1].range().end;
+        splices.replace(both, format!("CONVERT({digits} USING {charset})"));
+    }
+    String::from_utf8(splices.apply(create.as_bytes())).ok()
 }
 
 /// The two kinds differ in the collation that a character set has by itself.
@@ -198,16 +219,6 @@ impl Words<'_> {
             || self.is(at, TokenKind::QuotedName)
     }
 
-    /// Servers show definitions in utf8mb3, with a `?` for each letter beyond it; MariaDB shows bytes raw.
-    fn may_lack_letters(&self, range: Range<usize>, c: &Column) -> bool {
-        let wide = ["utf8mb4", "utf16", "utf32", "gb18030"];
-        let is_wide = wide.iter().any(|w| c.collation.starts_with(w));
-        let is_value =
-            |at: &usize| self.is(*at, TokenKind::Str) && !self.0.is_word(at - 1, "COMMENT");
-        let mut texts = range.filter(is_value).map(|at| self.0.slice(at..at + 1));
-        texts.any(|t| t.contains(char::REPLACEMENT_CHARACTER) || is_wide && t.contains('?'))
-    }
-
     fn key_or_check(&self, mut range: Range<usize>, to: Flavor) -> DraftItem {
         let is_check =
             self.0.is_word(range.start, "CONSTRAINT") && self.0.is_word(range.start + 2, "CHECK");
@@ -277,7 +288,15 @@ mod tests {
              DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin ENGINE=InnoDB ENCRYPTION='Y'"
         );
         assert_eq!(made.items[0].alone, "`a` int NOT NULL INVISIBLE");
-        assert_eq!(made.inexact.len(), 1);
+    }
+
+    #[test]
+    fn mariadb_gets_texts_without_a_character_set_in_front() {
+        let check = "CHECK (`_a` IN (_utf8mb4'é', _latin1'a', _latin1'é', _latin1 x'E9'))";
+        let made = without_introducers(check, Flavor::from_version("8.4.0")).unwrap();
+        let wanted = "CHECK (`_a` IN ('é', _latin1'a', CONVERT(x'C3A9' USING latin1), \
+            CONVERT(x'E9' USING latin1)))";
+        assert_eq!(made, wanted);
     }
 
     #[test]

@@ -92,7 +92,14 @@ impl Bed {
             &["SET NAMES utf8mb4", "CREATE DATABASE shop", "USE shop"],
         )
         .await;
-        self.fine(&["database", "import", "shop", "--from", "old"]);
+        for c in [&mut self.proxy, &mut self.guest] {
+            run(c, &["CREATE TABLE both_have (id INT)"]).await;
+        }
+        let notes = self.fine(&["database", "import", "shop", "--from", "old"]);
+        assert!(notes.contains("shop.both_have is NOT imported"), "{notes}");
+        for c in [&mut self.proxy, &mut self.guest] {
+            run(c, &["DROP TABLE both_have"]).await;
+        }
     }
 
     /// Nothing that clients do reaches the guest, or waits for it.
@@ -104,6 +111,7 @@ impl Bed {
             "TRUNCATE shop.entry",
             "DROP TABLE shop.visit",
             "ALTER TABLE shop.nick ADD x INT",
+            "CREATE OR REPLACE TABLE shop.nick (id INT)",
             "LOCK TABLES shop.nick READ",
         ] {
             let (code, text) = error_of(&mut self.proxy, sql).await;
@@ -132,6 +140,8 @@ impl Bed {
             let tables: Vec<String> = self.proxy.query(sql).await.unwrap();
             assert_eq!(tables, ["spread"], "{sql}");
         }
+        let taken = error_of(&mut self.proxy, "ALTER TABLE spread RENAME TO nick").await;
+        assert_eq!(taken.0, 1050);
         // The name of a column that is also one of a table on the guest.
         let sum = self
             .proxy
@@ -231,6 +241,25 @@ impl Bed {
         job
     }
 
+    /// The last statement of an attempt is kept waiting: it may still be given up.
+    async fn has_no_tables_before_the_decision(&mut self) {
+        let waits = "SELECT ID FROM information_schema.PROCESSLIST \
+                     WHERE INFO LIKE 'REPLACE INTO shardwright_sys.reshard%there%'";
+        let until = Instant::now() + PATIENCE;
+        while self
+            .guest
+            .query_first::<u64, _>(waits)
+            .await
+            .unwrap()
+            .is_none()
+        {
+            assert!(Instant::now() < until, "no attempt came so far");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let write = "INSERT INTO nick VALUES (9, 'early')";
+        assert_eq!(error_of(&mut self.guest, write).await.0, 1146);
+    }
+
     async fn goes_back(&mut self, job: &str) {
         let later = [
             "INSERT INTO account (mail, n) VALUES ('new', 5)",
@@ -252,7 +281,13 @@ impl Bed {
         self.wait_for_trouble("shop.kinds differ in the row (`id` = 200")
             .await;
         let mut values = kinds(&mut self.proxy).await;
+        let mut keeper = connect(self.guest_port).await;
+        let place = "SELECT * FROM shardwright_sys.reshard WHERE direction = 'there' FOR UPDATE";
+        let committed = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
+        run(&mut keeper, &[committed, "BEGIN", place]).await;
         run(&mut self.proxy, &["DELETE FROM kinds WHERE id = 200"]).await;
+        self.has_no_tables_before_the_decision().await;
+        run(&mut keeper, &["COMMIT"]).await;
         values.retain(|row| row[0] != mysql_async::Value::Int(200));
         self.wait("the way back", Value::is_null).await;
         assert_eq!(accounts(&mut self.guest).await, written);
@@ -285,7 +320,16 @@ impl Bed {
         ];
         self.refused(&start, &["--to-guest"]);
         self.fine(&[&start[..], &["--to-guest"]].concat());
-        run(&mut self.guest, &["INSERT INTO away.t (j) VALUES ('[5]')"]).await;
+        // The guest gets the table a moment behind the switch.
+        let until = Instant::now() + PATIENCE;
+        while let Err(e) = self
+            .guest
+            .query_drop("INSERT INTO away.t (j) VALUES ('[5]')")
+            .await
+        {
+            assert!(Instant::now() < until, "{e}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
         let rows: Vec<String> = self
             .guest
             .query("SELECT j FROM away.t ORDER BY id")
@@ -326,9 +370,8 @@ async fn a_mysql_guest_of_a_mariadb_cluster() {
     };
     bed.joins(&[]).await;
     bed.serves_beside_it().await;
-    let items = "n INT, e ENUM('😀'), KEY half ((n / 2)), CHECK (n > 0) NOT ENFORCED";
-    bed.refuses(items, &["KEY `half`", "NOT ENFORCED", "the values of e"])
-        .await;
+    let items = "n INT, KEY half ((n / 2)), CHECK (n > 0) NOT ENFORCED";
+    bed.refuses(items, &["KEY `half`", "NOT ENFORCED"]).await;
     let job = bed.moves_in().await;
 
     let cluster = cluster.restart(2, &[]);

@@ -4,12 +4,20 @@ use super::load::Load;
 use super::{counts, jobs, run, wait};
 use crate::binaries::{SHARDWRIGHT, shardctl};
 use crate::cluster::{Cluster, connect};
+use crate::configured::servers_of;
 use crate::shardctl::{fine, json, refused};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_shards_become_four_and_two_again() {
     let cluster = Cluster::start("reshard-growth", 2, &[]);
-    run(&mut connect(cluster.port).await, &["CREATE DATABASE bank"]).await;
+    let tables = [
+        "SET NAMES utf8mb4",
+        "CREATE DATABASE bank COLLATE utf8mb4_bin",
+        "CREATE TABLE bank.mood (id INT PRIMARY KEY, e ENUM('😀', '😁')) SHARD BY HASH (id)",
+        "CREATE TABLE bank.moods (e ENUM('😀', '😁'), id INT PRIMARY KEY) SHARD BY REFERENCE",
+        "INSERT INTO bank.moods VALUES ('😁', 1)",
+    ];
+    run(&mut connect(cluster.port).await, &tables).await;
     let load = Load::start(&cluster, 2_000).await;
     // The quickstart runs the one beside it.
     shardctl();
@@ -20,6 +28,15 @@ async fn two_shards_become_four_and_two_again() {
         .output()
         .unwrap();
     assert!(grown.status.success(), "{grown:?}");
+    let mut last = connect(servers_of(&cluster, 4)[3].port).await;
+    let letters = [
+        "SET NAMES utf8mb4",
+        "BEGIN",
+        "INSERT INTO bank.mood VALUES (1, '😁')",
+        "INSERT INTO bank.moods VALUES ('😁', 2)",
+        "ROLLBACK",
+    ];
+    run(&mut last, &letters).await;
     let four = counts(&cluster, 4, "bank.account").await;
     assert!(four.iter().all(|n| *n > 400), "{four:?}");
     assert_eq!(jobs(&cluster)[0]["phase"], "switched");

@@ -37,6 +37,27 @@ async fn orders(mut c: Conn, stop: Arc<AtomicBool>) -> u32 {
     done
 }
 
+/// Who writes to the server directly never finds a table without its foreign keys.
+async fn has_had_its_keys_until_it_left(server: &mut Conn) {
+    let file: mysql_async::Row = server
+        .query_first("SHOW MASTER STATUS")
+        .await
+        .unwrap()
+        .unwrap();
+    let events = format!(
+        "SHOW BINLOG EVENTS IN '{}'",
+        file.get::<String, _>(0).unwrap()
+    );
+    let text = |row: mysql_async::Row| row.get::<String, _>("Info").unwrap();
+    let mut events = server.query_map(events, text).await.unwrap();
+    events.retain(|e| e.contains("DROP FOREIGN KEY"));
+    let is_of_copy = |e: &String| e.contains("ALTER TABLE `shardwright_move`");
+    assert!(
+        !events.is_empty() && events.iter().all(is_of_copy),
+        "{events:?}"
+    );
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_served_alone_is_spread() {
     let outside = Cluster::start("newcomer", 1, &[]);
@@ -94,6 +115,7 @@ async fn a_server_that_served_alone_is_spread() {
     let view = "CREATE OR REPLACE VIEW named AS SELECT name FROM customer";
     run(&mut c, &[view]).await;
     fine(&cluster, &of_both);
+    has_had_its_keys_until_it_left(&mut direct).await;
     fine(&cluster, &spread(&["--rule", "shop.country", "REFERENCE"]));
     finish(&cluster);
     stop.store(true, Ordering::Relaxed);

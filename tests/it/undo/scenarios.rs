@@ -39,6 +39,20 @@ pub const SCENARIOS: &[Scenario] = &[
             "INSERT INTO types (t) VALUES (4), (5)",
         ],
     ),
+    // Values that a server shows as `?`.
+    (
+        &[
+            "SET NAMES utf8mb4",
+            "CREATE TABLE t (e ENUM('😀', '?', '😁'), s SET('😀', '😁'), n ENUM('😀', '😁'), PRIMARY KEY (e)) \
+             COLLATE utf8mb4_bin",
+            "INSERT INTO t VALUES ('😀', '😀,😁', '😁'), ('😁', '😁', '😀')",
+        ],
+        &[
+            "UPDATE t SET s = '😀', n = '😀' WHERE e = '😀'",
+            "DELETE FROM t WHERE e = '😁'",
+            "INSERT INTO t VALUES ('?', '', NULL)",
+        ],
+    ),
     // One row many times; keys that change; rows that come, go and come again.
     (
         &[

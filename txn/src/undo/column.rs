@@ -32,6 +32,12 @@ fn base(column: &Column) -> &str {
         .unwrap_or_default()
 }
 
+/// True for a list of values that a server may not have shown as it is: letters beyond utf8mb3 are a `?`.
+/// Such a column is kept as its text.
+fn is_kept_as_text(column: &Column) -> bool {
+    column.data_type.contains('?')
+}
+
 /// The column in the undo table: the same type and character set, nothing computed.
 pub(super) fn kept(column: &Column) -> String {
     let collation = match column.collation.is_empty() || base(column) == "json" {
@@ -40,7 +46,12 @@ pub(super) fn kept(column: &Column) -> String {
     };
     // TIMESTAMP is NOT NULL unless it says otherwise.
     let name = quote_name(&column.name);
-    format!("{name} {}{collation} NULL DEFAULT NULL", column.data_type)
+    let data_type = match is_kept_as_text(column) {
+        true if collation.is_empty() => "mediumblob",
+        true => "mediumtext",
+        false => &column.data_type,
+    };
+    format!("{name} {data_type}{collation} NULL DEFAULT NULL")
 }
 
 /// A condition: the column has the same value, to the last bit, in two rows. Collations take 'a' for 'A',
@@ -52,6 +63,7 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     match base(column) {
         t if COMPARED.contains(&t) => format!("{a} <=> {b}"),
         "float" | "double" => format!("({a} <=> {b} AND {})", as_type("BINARY")),
+        _ if is_kept_as_text(column) => as_type("BINARY"),
         // By number: a value that was none of the list has the text ''.
         "enum" | "set" | "bit" => as_type("UNSIGNED"),
         _ => as_type("BINARY"),

@@ -59,7 +59,7 @@ pub(crate) async fn of_query(
         conn.plan_session(&client.settings.all, database);
         let columns = columns_of(conn, read).await?.map_err(Stop::Server)?;
         scratch.create(name, &[], &create).await?;
-        let create = fill::create_of(scratch.conn()?, name).await?;
+        let create = schema::exact::definition(scratch.conn()?, name).await?;
         let definition = create.find('(').map_or("", |at| &create[at..]);
         let names: Vec<String> = columns.iter().map(|c| quote_name(&c.name)).collect();
         Ok((definition.to_string(), names.join(", ")))

@@ -11,20 +11,23 @@ use crate::session::Stop;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::Catalog;
-use catalog::TableName;
+use catalog::{Catalog, ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
 use router::plan::gather::schedule::{FetchStep, Schedule};
 use router::plan::gather::{Copied, GatherRoute, GatherTable};
 use router::plan::merge::PartialRoute;
 use router::plan::staged::{Staged, StagedEffect};
+use schema::exact;
 use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetShadow, TargetUse, target};
-use shard::{Batch, ServerConn, StreamEnd};
+use shard::{Batch, ConnClass, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
+use std::rc::Rc;
 use std::time::Duration;
 
+/// How long a second connection waits for a table, which the session itself may have locked.
+const BESIDE_WAIT_S: u32 = 2;
 /// ER_BAD_FIELD_ERROR.
 const UNKNOWN_COLUMN: u16 = 1054;
 
@@ -197,15 +200,15 @@ async fn stand_ins(
         let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
         // How many digits a view's quotient has is a setting.
         sources.compute(table.is_view);
-        let conn = sources.conn(*first).await?;
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
-            let target = target_of((&create_of(conn, name).await?, flavor), name, staged)?;
+            let create = create_of(sources, *first, name).await?;
+            let target = target_of((&create, flavor), name, staged)?;
             scratch
                 .create(name, &target.columns, &target.create)
                 .await?;
             targets.push((name.clone(), target));
         } else {
-            let shadow = shadow_of(conn, table, flavor).await?;
+            let shadow = shadow_of(sources, *first, table).await?;
             scratch.create_shadow(table, shadow, flavor).await?;
         }
     }
@@ -241,29 +244,74 @@ pub(in crate::exec) fn target_of(
     target(create, &name.database, &name.table, change).map_err(|why| no_stand_in(name, why))
 }
 
-/// What SHOW CREATE TABLE says.
+/// What SHOW CREATE TABLE says, and what it does not show.
 pub(in crate::exec) async fn create_of(
-    conn: &mut ServerConn,
+    sources: &mut Sources<'_>,
+    shard: ShardId,
     name: &TableName,
 ) -> Result<String, Stop> {
-    Ok(schema::with_backticks(
-        conn.table_definition(&quoted(name)).await?,
-    ))
+    let shown = shown(sources.conn(shard).await?, name).await?;
+    match exact::may_be_inexact(&shown) {
+        true => exactly(sources, shard, name, &shown).await,
+        false => Ok(shown),
+    }
+}
+
+async fn shown(conn: &mut ServerConn, name: &TableName) -> Result<String, Stop> {
+    let create = conn.table_definition(&quoted(name)).await?;
+    Ok(schema::with_backticks(create))
+}
+
+/// The same for a table of which that was `shown`.
+async fn exactly(
+    sources: &mut Sources<'_>,
+    shard: ShardId,
+    name: &TableName,
+    shown: &str,
+) -> Result<String, Stop> {
+    let read = match shown.starts_with("CREATE TEMPORARY") {
+        true => exact::definition(sources.conn(shard).await?, name).await,
+        false => exact::definition(&mut beside(sources.worker, shard).await?, name).await,
+    };
+    read.map_err(|e| not_shown(name, &e))
+}
+
+/// A connection that may make a temporary table, which the session's transaction must not.
+async fn beside(worker: &Worker, shard: ShardId) -> Result<ServerConn, ShardError> {
+    let (pool, shards) = (worker.pool(shard)?, worker.shared.shards());
+    let handle = shards.get(worker.catalog().shard_name(shard));
+    let login = handle.map_or(&pool.login, |h| h.strongest());
+    let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
+    let set = format!("SET NAMES utf8mb4, sql_mode = '', lock_wait_timeout = {BESIDE_WAIT_S}");
+    conn.run(&set).await?;
+    Ok(conn)
+}
+
+fn not_shown(name: &TableName, error: &ShardError) -> Stop {
+    let why = format!("its definition has a ? that may stand for another letter ({error})");
+    no_stand_in(name, why)
 }
 
 /// The stand-in of a table that is only read, as a shard defines it.
 async fn shadow_of(
-    conn: &mut ServerConn,
+    sources: &mut Sources<'_>,
+    shard: ShardId,
     table: &GatherTable,
-    flavor: Flavor,
 ) -> Result<Shadow, Stop> {
-    let name = &table.name;
+    let (name, flavor) = (&table.name, sources.worker.flavor.get());
     let keeps = |c: &str| table.keeps(c);
+    let conn = sources.conn(shard).await?;
     if !table.is_view {
-        let create = create_of(conn, name).await?;
         let (of, shows) = ((&*name.database, &*name.table), |c: &str| table.shows(c));
-        let shadow = shadow((&create, flavor), of, keeps, shows);
-        return shadow.map_err(|why| no_stand_in(name, why));
+        let made = |create: &str| {
+            shadow((create, flavor), of, keeps, shows).map_err(|why| no_stand_in(name, why))
+        };
+        let shown = shown(conn, name).await?;
+        let shadow = made(&shown)?;
+        return match exact::may_be_inexact(&shadow.create) {
+            true => made(&exactly(sources, shard, name, &shown).await?),
+            false => Ok(shadow),
+        };
     }
     let rows = conn.column_definitions(&quoted(name)).await?;
     let may_be_json = |row: &&Vec<String>| {
@@ -273,12 +321,13 @@ async fn shadow_of(
     };
     let texts = Vec::from_iter(rows.iter().filter(may_be_json).map(|row| &*row[0]));
     let json = conn.json_columns(&quoted(name), &texts).await?;
-    Ok(shadow_of_view(
-        (&rows, &json),
-        &name.database,
-        &name.table,
-        keeps,
-    ))
+    let mut shadow = shadow_of_view((&rows, &json), &name.database, &name.table, keeps);
+    if exact::may_be_inexact(&shadow.create) {
+        let mut conn = beside(sources.worker, shard).await?;
+        let create = exact::with_values(&mut conn, name, &shadow.create).await;
+        shadow.create = create.map_err(|e| not_shown(name, &e))?;
+    }
+    Ok(shadow)
 }
 
 /// Fills the tables of aggregates with what shards select under the session's settings, and makes the copies

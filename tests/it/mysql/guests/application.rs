@@ -22,6 +22,7 @@ const TYPES: &str = "CREATE TABLE kinds (id INT, code VARCHAR(9) COLLATE utf8mb4
     ts TIMESTAMP(3) NULL DEFAULT NOW(3) ON UPDATE NOW(3), tm TIME(2), c CHAR(5) DEFAULT 'a''\\\\', \
     l VARCHAR(9) CHARACTER SET latin1, m3 VARCHAR(9) CHARACTER SET utf8mb3, tx TEXT DEFAULT ('x'), \
     bn BINARY(4), bl MEDIUMBLOB, e ENUM('a', 'é'), s SET('x', 'y'), j JSON, u CHAR(36) DEFAULT (UUID()), \
+    mood ENUM('😀', '😁') COLLATE utf8mb4_bin DEFAULT '😁', smile VARCHAR(9) AS (CONCAT(c, '😀')), \
     hidden INT DEFAULT 7 INVISIBLE, twice BIGINT AS (id * 2) STORED, named VARCHAR(9) AS (CONCAT(c, 'x')), \
     PRIMARY KEY (id, code), KEY back (dt DESC, tx(3)), CONSTRAINT positive CHECK (id > 0)) COMMENT 'all'";
 

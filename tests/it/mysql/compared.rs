@@ -1,0 +1,53 @@
+//! Values of MySQL whose text does not say all: a copy that differs in them never serves.
+
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// `ctl` is `shardctl reshard`.
+pub(super) async fn a_copy_with_the_same_text_differs(
+    c: &mut Conn,
+    ctl: impl Fn(&[&str]) -> (i32, String),
+) {
+    for sql in [
+        "CREATE TABLE m.fine (id INT PRIMARY KEY, d DOUBLE(255,30), j JSON) SHARD BY SINGLE ON s1",
+        // From a column it is stored with digits that are not shown, and that its copy does not get.
+        "INSERT INTO m.fine (id, d) SELECT * FROM (SELECT 7, 1e-100 UNION SELECT 8, 1e0) AS two",
+        "UPDATE m.fine SET j = JSON_ARRAY(DATE '2026-01-02') WHERE id = 8",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    let wait = |what: &str, is_there: &dyn Fn(&Value) -> bool| {
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let all: Value = serde_json::from_str(&ctl(&["status", "--output", "json"]).1).unwrap();
+            if is_there(&all[0]) {
+                return all[0]["job"].to_string();
+            }
+            let may_come = all[0]["phase"] != "switched" && Instant::now() < until;
+            assert!(may_come, "{what}: {all:#}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    };
+    wait("the end of the last one", &Value::is_null);
+    let start = ["start", "--auto", "--rule", "m.fine", "SINGLE ON s2"];
+    assert_eq!(ctl(&start).0, 0);
+    let job = wait("the job", &|j| !j.is_null());
+    for id in [7, 8] {
+        let row = format!("differ in the row (`id` = {id})");
+        wait(&row, &|j| {
+            j["trouble"].as_str().is_some_and(|t| t.contains(&row))
+        });
+        if id == 7 {
+            c.query_drop("DELETE FROM m.fine WHERE id = 7")
+                .await
+                .unwrap();
+        }
+    }
+    assert_eq!(ctl(&["cancel", &job]).0, 0);
+    wait("the end", &Value::is_null);
+    c.query_drop("DROP TABLE m.fine").await.unwrap();
+}
