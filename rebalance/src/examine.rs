@@ -8,7 +8,7 @@ use crate::leave::only_there;
 use crate::moves::concerned;
 use crate::prepare::{beyond_copies, definition};
 use crate::table::{MovingTable, Route};
-use crate::{privileges, settings, triggers};
+use crate::{across, privileges, settings, triggers};
 use catalog::reshard::{Moved, NewReshard, Reshard, ReshardPhase};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
@@ -136,6 +136,7 @@ pub(crate) async fn in_the_servers(
     reshard: &Reshard,
 ) -> Result<Vec<String>, Trouble> {
     let mut found = from_outside(servers, route).await?;
+    found.extend(across::in_the_way(servers, catalog, route).await?);
     let older = catalog.jobs.keys().find(|id| **id < servers.job);
     found.extend(older.map(|JobId(id)| {
         format!(
@@ -286,9 +287,10 @@ async fn of_tables(
     Ok(())
 }
 
-/// True for `enum('a','')`.
+/// True for `enum('a','')` and `set('a','')`.
 fn has_empty_member(data_type: &str) -> bool {
-    let mut rest = data_type.strip_prefix("enum(").unwrap_or_default();
+    let list = data_type.strip_prefix("enum(");
+    let mut rest = list.or(data_type.strip_prefix("set(")).unwrap_or_default();
     while let Some(text) = rest.strip_prefix('\'') {
         // Two quotes inside of a text are one.
         let (mut end, bytes) = (0, text.as_bytes());
@@ -337,8 +339,8 @@ fn of_definition(
     };
     if let Some(c) = d.columns.iter().find(|c| has_empty_member(&c.data_type)) {
         out.push(format!(
-            "{name}.{} has '' among the values of its ENUM, which could not be told from the value \
-             of a wrong one: take it out of the list",
+            "{name}.{} has '' among the values of its ENUM or SET, which could not be told from no \
+             value or a wrong one: take it out of the list",
             c.name
         ));
     }
@@ -360,6 +362,7 @@ mod tests {
         for (data_type, has) in [
             ("enum('a','')", true),
             ("enum('')", true),
+            ("set('a','')", true),
             ("enum('','b')", true),
             ("enum('a','''','b,''')", false),
             ("varchar(3)", false),

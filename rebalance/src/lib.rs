@@ -10,7 +10,9 @@
 //! [`advice`] and [`moves`] are pure: what to move, and which shards that concerns. So is [`machine`]: what a
 //! job does next. [`driver`] runs the jobs.
 
+pub mod across;
 pub mod advice;
+mod arrival;
 mod attempt;
 mod cascade;
 mod changing;
@@ -21,6 +23,7 @@ mod cutover;
 pub mod driver;
 pub mod examine;
 mod fence;
+mod fingerprint;
 mod follow;
 mod foreign;
 mod images;
@@ -91,6 +94,12 @@ impl Trouble {
     pub(crate) fn in_use(text: String) -> Self {
         let code = Some(WAITED_IN_VAIN[0]);
         Self { text, code }
+    }
+
+    /// The same, with what it was about in front.
+    pub(crate) fn about(mut self, what: &str) -> Self {
+        self.text = format!("{what}: {}", self.text);
+        self
     }
 
     /// A server has refused a statement.

@@ -6,9 +6,9 @@ use crate::conns::{Role, Servers};
 use crate::names::{Copy, MOVE_DATABASE, quoted};
 use crate::store::Place;
 use crate::table::{MovingTable, Route};
-use crate::triggers;
+use crate::{arrival, triggers};
 use catalog::SameName;
-use catalog::{Catalog, Reshard, ShardId};
+use catalog::{Catalog, Reshard, ShardId, TableName};
 use router::traits::is_word;
 use schema::foreign_key::without;
 use shard::{LogPosition, ServerConn};
@@ -74,8 +74,18 @@ async fn make_copies(servers: &Servers, route: &Route) -> Result<(), Trouble> {
         if let Some(why) = beyond_copies(&create, Flavor::from_version(&conn.version)) {
             return Err(Trouble::new(format!("{} {why}", table.name)));
         }
+        let create = match &table.crossing {
+            Some(c) => format!("CREATE TABLE {} {}", table.next(), c.translation.create),
+            None => create,
+        };
         for shard in &table.targets {
             let mut conn = servers.open(*shard, Role::Prepare).await?;
+            if conn.is_guest {
+                // Shards have every database of the catalog; a guest has not.
+                let database = quote_name(&table.name.database);
+                let make = format!("CREATE DATABASE IF NOT EXISTS {database}");
+                conn.run(&make).await?;
+            }
             conn.run(&format!("DROP TABLE IF EXISTS {}", table.next()))
                 .await?;
             conn.run(&create).await?;
@@ -105,17 +115,23 @@ pub(crate) fn beyond_copies(create: &str, flavor: Flavor) -> Option<&'static str
     )
 }
 
+/// SHOW CREATE TABLE, with all that it does not show.
+pub(crate) async fn exact_definition(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<String, Trouble> {
+    let read = schema::exact::definition(conn, name).await;
+    read.map_err(|e| Trouble::from(e).about(&format!("the exact definition of {name}")))
+}
+
 /// CREATE TABLE of the next copy, as a shard has the serving one.
 pub(crate) async fn definition(
     conn: &mut ServerConn,
     table: &MovingTable,
 ) -> Result<String, Trouble> {
-    let sql = format!("SHOW CREATE TABLE {}", quoted(&table.name));
-    let answer = conn.run(&sql).await?;
-    let rows = answer.text_rows()?;
-    let create = rows.first().and_then(|r| r.get(1));
+    let create = exact_definition(conn, &table.name).await?;
     let name = format!("CREATE TABLE {} ", quote_name(&table.name.table));
-    let rest = create.and_then(|c| c.strip_prefix(&name));
+    let rest = create.strip_prefix(&name);
     let rest = rest.ok_or_else(|| Trouble::new(format!("{} is no table there", table.name)))?;
     let own = without(rest).ok_or_else(|| {
         let text = format!("the definition of {} could not be read", table.name);
@@ -178,14 +194,18 @@ pub(crate) async fn clean_up(
     };
     for shard in shards {
         match clean_up_on(servers, catalog, reshard, shard).await {
-            // A shard that does not join after all may well be gone.
-            Err(e) if catalog.joining.contains_key(&shard) => {
+            // A shard that does not join after all may well be gone, and so may a guest.
+            Err(e) if catalog.joining.contains_key(&shard) || is_gone_guest(servers, shard, &e) => {
                 tracing::warn!(shard = servers.name(shard), error = %e, "copies are left on a shard");
             }
             done => done?,
         }
     }
     Ok(())
+}
+
+fn is_gone_guest(servers: &Servers, shard: ShardId, trouble: &Trouble) -> bool {
+    servers.is_guest(shard) && !trouble.is_refusal()
 }
 
 async fn clean_up_on(
@@ -195,6 +215,8 @@ async fn clean_up_on(
     shard: ShardId,
 ) -> Result<(), Trouble> {
     let (job, mut conn) = (servers.job, servers.open(shard, Role::Prepare).await?);
+    // The copy that serves must not be among those that are dropped.
+    arrival::on((servers, catalog), reshard, (shard, &mut conn)).await?;
     let moved = reshard.asked.tables.iter();
     let ids = moved.filter_map(|t| Some(catalog.tables.get(&t.name)?.id));
     for id in ids {

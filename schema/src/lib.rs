@@ -4,6 +4,7 @@
 
 mod column;
 pub mod difference;
+pub mod exact;
 pub mod foreign_key;
 pub mod key;
 mod quoting;
@@ -15,6 +16,7 @@ pub mod server_changes;
 pub mod shadow;
 pub mod size;
 pub mod target;
+pub mod translate;
 pub mod trigger;
 pub mod users;
 pub mod weights;
