@@ -61,6 +61,13 @@ area! {
     LongSum = ER_UNKNOWN_ERROR, Aborted, Statement:
         "a sum over several shards has more than 65 digits; repeat the statement, which runs on copies then";
 
+    /// A floating-point number is out of range or too near to that of HAVING, a sorted GROUP_CONCAT
+    /// meets NULL or a text that is longer than group_concat_max_len, or its value is longer than
+    /// max_allowed_packet or 64 MiB. Rows of other groups were sent already.
+    NotFolded = ER_UNKNOWN_ERROR, Aborted, Statement:
+        "an aggregate over several shards has a value that only one server computes exactly; repeat the \
+         statement, which runs on copies then";
+
     /// Sequences, and stored functions that use tables, are on the default shard of their database.
     OnDefaultShard { object: String, shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{object} is on shard {shard} alone, and this statement runs where its rows are; get the value with \

@@ -208,6 +208,26 @@ async fn mysql_shards_copy_what_is_needed() {
     crate::locks::workers_take_one_job_each(&mut workers).await;
 }
 
+#[tokio::test]
+async fn mysql_aggregates_are_folded_as_one_server_computes_them() {
+    use crate::reduction::folded;
+    let dir = crate::folder::Folder::new("mysql-folded");
+    let mut servers = Vec::new();
+    for _ in 0..3 {
+        servers.push(MySql::start(&dir, &[]).await);
+    }
+    let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
+    let proxy = Configured::start("mysql-folded-proxy", &shards, &(users() + folded::LIMITS));
+    let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let pair = Pair::between(ours, connect(servers[2].port).await, "folded").await;
+    folded::agrees(pair.in_any_order(), false).await;
+    let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let pair = Pair::between(ours, connect(servers[2].port).await, "unfolded").await;
+    let mut pair = pair.in_any_order();
+    pair.corpus(folded::LOOKALIKES).await;
+    pair.check(300);
+}
+
 async fn a_shard_of_another_kind_is_not_used(other: &MySql) {
     let mut shards = crate::configured::servers_of(crate::cluster::plain(), 1);
     shards.push(shard(other));

@@ -1,5 +1,6 @@
 //! Statements on copies move and lock the rows that they need, not their tables.
 
+pub mod folded;
 pub mod partial_results;
 pub mod random;
 

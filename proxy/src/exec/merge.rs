@@ -6,8 +6,11 @@
 mod claims;
 mod contention;
 pub(super) mod decimal;
+mod describe;
+mod double_text;
 mod first_locked;
 mod fit;
+mod fold;
 mod gaps;
 mod group;
 mod look;
@@ -20,6 +23,7 @@ mod stop;
 mod value;
 
 use self::first_locked::Portions;
+use self::fold::{CUT_CODE, Cuts};
 use self::request::request;
 use self::rows::{End, Merge, Taken};
 use self::send::{failed, send};
@@ -31,6 +35,7 @@ use crate::session::outcome::Path;
 use crate::session::{Outcome, Session, Stop};
 use crate::worker::lock_waits;
 use catalog::ShardId;
+use errors::ReadError;
 use router::plan::key_literals::NAMED_ROWS_MAX;
 use router::plan::merge::{ColumnAt, MergeRoute};
 use shard::{ServerConn, StreamEnd};
@@ -41,6 +46,8 @@ use wire::rows::RowsEnd;
 const LONG_GROUPS_MAX: usize = 10_000;
 /// ER_WRONG_FIELD_WITH_GROUP: what a shard says of columns that were added, no server says of the statement.
 const NOT_GROUPED: u16 = 1055;
+/// ER_OUT_OF_SORTMEMORY: shards sort rows for a fold that one server need not sort.
+const OUT_OF_SORT_MEMORY: u16 = 1038;
 
 /// How a merge ended.
 pub(super) enum Merged {
@@ -50,6 +57,8 @@ pub(super) enum Merged {
     Unfit,
     /// Not this time: what came needs a server that sees all rows. Nothing was sent to the client.
     NotThisTime,
+    /// The aggregates of no rows, which this shard gives by itself. Nothing was sent to the client.
+    NoRows(ShardId),
 }
 
 impl ServerConns for Branches {
@@ -65,6 +74,9 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         // What is sorted by a part of it is not merged.
         return Ok(Merged::NotThisTime);
     }
+    if route.fold.is_some() && !can_fold(s, route) {
+        return Ok(Merged::NotThisTime);
+    }
     if route.first_locked.is_some() {
         for portions in Box::pin(portions(s, route, run)).await? {
             match Box::pin(attempt(s, route, Some(&portions), run)).await?.0 {
@@ -74,6 +86,19 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
         }
     }
     Ok(attempt(s, route, None, run).await?.0)
+}
+
+/// False if the session's numbers, texts or warnings are not written as the proxy writes them.
+fn can_fold(s: &Session, route: &MergeRoute) -> bool {
+    let settings = &s.client.settings.all;
+    if route.has_concat() {
+        return s.client.settings.sends_utf8() && settings.get("lc_messages").is_none();
+    }
+    let results = settings.get("character_set_results").unwrap_or_default();
+    let results = results.to_ascii_lowercase();
+    !["ucs2", "utf16", "utf32"]
+        .iter()
+        .any(|c| results.contains(c))
 }
 
 /// Locks the rows of a read with LIMIT, and sends the client nothing. Gives the shard of each and the
@@ -139,6 +164,7 @@ async fn attempt(
     portions: Option<&Portions>,
     run: Run<'_>,
 ) -> Result<(Merged, Taken), Stop> {
+    let described = Box::pin(describe::columns(s, route, run)).await?;
     leased::acquire_all(s, &route.shards, run.plan.traits).await?;
     let releases = portions.is_none() && skip_locked::prepare(s, route, run.plan.traits)?;
     let for_all = request(s, &route.text, route, run);
@@ -150,14 +176,17 @@ async fn attempt(
     let counts_all = run.plan.traits.calc_found_rows;
     let mut merge = Merge::of(client, &mut s.branches, &mut streams, status, counts_all);
     merge.held_back = portions.map(|p| &p.limits[..]);
+    merge.described = described.as_deref();
     let merged = merge.run(route, run.format()).await;
     let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
-    let (found_rows, taken) = (merge.found_rows(), merge.taken);
+    let (found_rows, taken, cuts) = (merge.found_rows(), merge.taken, merge.folds.cuts);
     let stopped = stop::stop(s, &mut streams).await;
     let gave_way = lock_waits::gave_way(watch).await;
     let merged = match (merged, portions) {
         // Each shard warns of what one server would warn of once.
-        (Ok(_), _) if !is_flushed && streams.warnings() > 0 && !route.is_only_way => {
+        (Ok(_) | Err(End::NoRows), _)
+            if !is_flushed && streams.warnings() > 0 && !route.is_only_way =>
+        {
             Err(End::Ambiguous)
         }
         (Ok(writer), Some(p)) if stopped.is_ok() => {
@@ -174,37 +203,58 @@ async fn attempt(
         s.io.rewind(mark);
     }
     let merged = match merged {
-        Err(End::Ambiguous | End::Unproven) => stopped.map(|()| Merged::NotThisTime),
         Ok(writer) => {
             stopped?;
-            let (end, outcome) = learn(s, &streams, (writer.rows, found_rows)).await?;
+            let cuts = route.has_concat().then_some(&cuts);
+            let (end, outcome) = learn(s, &streams, (writer.rows, found_rows), cuts).await?;
             skip_locked::release(s, &unused.unwrap_or_default()).await?;
             let status = status | (s.status() & SERVER_STATUS_IN_TRANS);
             s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
             Ok(Merged::Done(Box::new(outcome)))
         }
-        Err(End::Stop(Stop::Server(e))) if e.code == NOT_GROUPED => stopped.map(|()| Merged::Unfit),
-        // Rows are out, and others may belong to them.
-        Err(End::Cut(error)) if is_flushed => {
-            stopped?;
-            note_long_groups(s, run);
-            Err(error.into())
+        Err(End::Stop(stop)) if !is_of_added(&stop, route) => {
+            Err(failed(s, route, (stop, stopped), gave_way).await)
         }
-        Err(End::Unfit | End::Cut(_)) => {
-            stopped?;
-            s.io.rewind(mark);
-            Ok(Merged::Unfit)
-        }
-        Err(End::Stop(stop)) => Err(failed(s, route, (stop, stopped), gave_way).await),
+        Err(end) => stopped.and_then(|()| given_up(s, route, (end, is_flushed, mark), run)),
     };
     Ok((merged?, taken))
 }
 
-/// What the session learns from the ends of the answers.
+/// True for an error that a shard has with what was added to the statement alone.
+fn is_of_added(stop: &Stop, route: &MergeRoute) -> bool {
+    let Stop::Server(e) = stop else { return false };
+    e.code == NOT_GROUPED || e.code == OUT_OF_SORT_MEMORY && route.fold.is_some()
+}
+
+/// What becomes of a merge that cannot go on; what it has queued for the client begins at `mark`.
+fn given_up(
+    s: &mut Session,
+    route: &MergeRoute,
+    (end, is_flushed, mark): (End, bool, (usize, u8)),
+    run: Run<'_>,
+) -> Result<Merged, Stop> {
+    let merged = match (end, route.shards.first()) {
+        // Rows are out, and others may belong to them.
+        (End::Cut(error), _) if is_flushed => {
+            note_long_groups(s, run);
+            return Err(error.into());
+        }
+        (End::Stop(stop), _) if is_flushed => return Err(stop),
+        (End::NoRows, Some(shard)) => Merged::NoRows(*shard),
+        // Other values of the same statement may be merged.
+        (End::Ambiguous | End::Unproven | End::Cut(ReadError::NotFolded), _) => Merged::NotThisTime,
+        _ => Merged::Unfit,
+    };
+    s.io.rewind(mark);
+    Ok(merged)
+}
+
+/// What the session learns from the ends of the answers; `cuts` are those of the proxy's own GROUP_CONCAT.
 async fn learn(
     s: &mut Session,
     streams: &Streams,
     (sent, found): (u64, u64),
+    cuts: Option<&Cuts>,
 ) -> Result<(RowsEnd, Outcome), Stop> {
     let mut outcome = Outcome {
         path: Path::Several,
@@ -222,12 +272,23 @@ async fn learn(
         let Some(StreamEnd::Rows(end)) = stream.end() else {
             continue;
         };
-        all.warnings = all.warnings.saturating_add(end.warnings);
         let branch = s.branches.held(shard)?;
         branch.open = end.status & SERVER_STATUS_IN_TRANS != 0;
-        if end.warnings > 0 {
-            diagnostics.add(diagnostics::fetch(branch.conn()?).await?);
+        if end.warnings == 0 {
+            continue;
         }
+        let (mut own, mut count) = (diagnostics::fetch(branch.conn()?).await?, end.warnings);
+        if cuts.is_some() && own.conditions.iter().any(|c| c.1 == CUT_CODE) {
+            // A shard has cut the text of one row, and counted other rows.
+            own.conditions.retain(|c| c.1 != CUT_CODE);
+            count = u16::try_from(own.count()).unwrap_or(u16::MAX);
+        }
+        all.warnings = all.warnings.saturating_add(count);
+        diagnostics.add(own);
+    }
+    if let Some(cuts) = cuts {
+        all.warnings = all.warnings.saturating_add(cuts.count);
+        diagnostics.add(cuts.diagnostics());
     }
     outcome.conditions = diagnostics.into();
     if !s.branches.in_transaction() {

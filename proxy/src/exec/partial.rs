@@ -35,8 +35,9 @@ pub(super) async fn run(
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Result<Merged, Stop> {
-    // Shards would group by a part of what one server counts whole.
-    if !sends_utf8(s) || s.client.settings.all.get("max_sort_length").is_some() {
+    // Parts of the client's text are sent beside names of ours, and values go on as they come. With
+    // max_sort_length, shards would group by a part of what one server counts whole.
+    if !s.client.settings.sends_utf8() || s.client.settings.all.get("max_sort_length").is_some() {
         return Ok(Merged::NotThisTime);
     }
     let time = write::common_time(s).filter(|_| run.plan.traits.clock);
@@ -89,17 +90,6 @@ async fn filled(
         Err(Stop::Error(e)) if route.is_linked && is_too_much(&e) => Ok(None),
         filled => filled,
     }
-}
-
-/// Parts of the client's text are sent beside names of ours, and values go on as they come.
-fn sends_utf8(s: &Session) -> bool {
-    let own = [
-        "character_set_client",
-        "character_set_results",
-        "character_set_connection",
-    ];
-    let all = &s.client.settings.all;
-    own.iter().all(|name| all.get(name).is_none()) && all.client_charset() == "utf8mb4"
 }
 
 /// Makes the tables; gives the columns of the client's statement, as servers describe it, or `None` if its

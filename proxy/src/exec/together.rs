@@ -51,6 +51,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
                 };
                 match merged {
                     Merged::Done(outcome) => return Ok(*outcome),
+                    Merged::NoRows(shard) => return leased::run(s, shard, f.pin, run).await,
                     Merged::Unfit => run.plan.is_unfit_to_merge.set(true),
                     Merged::NotThisTime => {}
                 }

@@ -109,6 +109,17 @@ impl SessionSettings {
         self.put(worker, s);
     }
 
+    /// True if statements, their strings and results are all in utf8mb4.
+    pub(crate) fn sends_utf8(&self) -> bool {
+        let own = [
+            "character_set_client",
+            "character_set_results",
+            "character_set_connection",
+        ];
+        own.iter().all(|name| self.all.get(name).is_none())
+            && self.all.client_charset() == "utf8mb4"
+    }
+
     /// How long a statement may take, by MariaDB's max_statement_time.
     pub(crate) fn time_limit(&self) -> Option<Duration> {
         let text = self.all.get("max_statement_time")?;

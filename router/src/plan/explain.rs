@@ -152,6 +152,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Scatter(shards) => ("scatter", &shards[..]),
             Operator::Write(shards) => ("write", &shards[..]),
             Operator::Replicate(shards) => ("replicate", &shards[..]),
+            Operator::Merge(route) if route.fold.is_some() => ("fold", &route.shards[..]),
             Operator::Merge(route) => ("merge", &route.shards[..]),
             Operator::Partial(route) => ("aggregates", &route.shards[..]),
             Operator::Resolve(both) => ("subqueries first", &both.0.shards[..]),
@@ -225,7 +226,18 @@ fn merged(route: &MergeRoute, out: &mut Lines) {
         n => format!("{n} columns"),
     };
     let mut how = Vec::new();
+    if let Some(text) = route.fold.as_ref().and_then(|f| f.description.as_ref()) {
+        put(out, "one describes", String::from_utf8_lossy(text));
+    }
     match &route.groups {
+        Some(groups) if route.fold.is_some() => {
+            how.push(match groups.keys {
+                0 => "one row".to_string(),
+                n => format!("groups that are equal in {}", columns(n)),
+            });
+            let order = columns(route.keys.len().saturating_sub(groups.keys));
+            how.push(format!("folded in the order of {order}"));
+        }
         Some(groups) if groups.keys == 0 => how.push("one row, made of a row of each".to_string()),
         Some(groups) => how.push(format!("groups that are equal in {}", columns(groups.keys))),
         None if route.keys.is_empty() => how.push("rows of one shard after the other".to_string()),

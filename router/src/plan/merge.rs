@@ -6,6 +6,7 @@ mod distinct;
 mod expressions;
 mod find;
 mod first_locked;
+mod fold;
 mod group;
 mod having;
 mod locked_table;
@@ -22,6 +23,7 @@ use crate::plan::Read;
 use sql::TokenRange;
 
 pub use first_locked::FirstLocked;
+pub use fold::{FoldRoute, FoldedDouble, FoldedText, Statistic};
 pub use locked_table::{LockingRead, SortedColumn};
 pub use partial::part::PartRoute;
 pub use partial::{Partial, PartialRoute};
@@ -47,6 +49,8 @@ pub struct Merge {
     limit: Option<Limit>,
     /// Rows with equal first keys become one.
     groups: Option<GroupMerge>,
+    /// Shards send the rows of these groups one by one.
+    fold: Option<Box<fold::Fold>>,
     /// Pairs of literals that must be equal: a plan serves texts with other values too.
     equal: Vec<(u32, u32)>,
     /// It locks, and may look first where its rows are.
@@ -60,10 +64,12 @@ pub struct Merge {
 enum Hidden {
     /// What an expression of the statement compares by.
     Of(Comparison, TokenRange),
-    /// A column that the statement does not name.
+    /// A column or a value that the statement does not name.
     Column(String),
     /// `SUM` or `COUNT` of the arguments that stand here.
     Call(&'static str, TokenRange),
+    /// A part of the statement between two texts.
+    Around(&'static str, TokenRange, &'static str),
 }
 
 /// What rows are compared by.
@@ -187,7 +193,13 @@ pub enum Combine {
         sum: usize,
         /// That with the counts.
         count: usize,
+        /// Of rows with one value of the last key, one counts.
+        is_distinct: bool,
     },
+    /// Computed in floating point from each row in turn.
+    Double(FoldedDouble),
+    /// The texts of all rows, one behind the other.
+    Concat(FoldedText),
 }
 
 impl Merge {
@@ -218,7 +230,7 @@ impl Read<'_> {
             || traits.writes_user_variables
             || traits.sets_last_insert_id
             || traits.into_file;
-        // Without any row, copies say what the answer is, and copies lock nothing.
+        // Without any row, a second read says what the answer is.
         let locks_distinct = traits.locking && a.calls.iter().any(|c| c.is_distinct);
         if of_session || a.needs_rows_together || locks_distinct {
             return None;
@@ -227,10 +239,12 @@ impl Read<'_> {
             return union::merge(a).filter(|_| !traits.locking && !traits.calc_found_rows);
         }
         let find = || find::Finder::new(a);
-        let merge = find()?.merge();
+        let folds = |m: &Merge| m.fold.is_some();
+        let merge = find()?.merge().filter(|m| !(traits.locking && folds(m)));
         let merge = match traits.calc_found_rows {
             // Shards can count whole groups, and send the first ones alone.
             true => find()?.whole_groups().or(merge)?.counting_all(),
+            false if merge.as_ref().is_some_and(folds) => find()?.whole_groups().or(merge),
             false => merge.or_else(|| find()?.whole_groups()),
         };
         let (merge, can_look) = (merge?, self.can_look_first(a));

@@ -16,7 +16,7 @@ In the examples `users` and `bills` are sharded by `id`, `orders` by `user_id`, 
 ";
 
 /// Heading, the kinds of plans under it, and what they mean.
-const SECTIONS: [(&str, &[&str], &str); 8] = [
+const SECTIONS: [(&str, &[&str], &str); 9] = [
     (
         "Sent to one shard",
         &["one shard", "any shard"],
@@ -32,6 +32,12 @@ const SECTIONS: [(&str, &[&str], &str); 8] = [
         &["merge"],
         "Each shard sorts, groups and limits its rows, and the proxy merges the streams in bounded memory.\n\
          Values that turn out not to compare or add up exactly are gathered instead.",
+    ),
+    (
+        "Folded",
+        &["fold"],
+        "Aggregates that depend on the order of all rows: shards send a value for each row, sorted, and\n\
+         the proxy computes as one server does, in bounded memory and with no limit of rows.",
     ),
     (
         "Finished from the aggregates of each shard",

@@ -110,8 +110,11 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
             assert!(!status.contains(StatusFlags::SERVER_STATUS_IN_TRANS));
         }
     }
-    // What depends on the order of all rows needs them all.
-    for sql in ["SELECT STD(v) FROM t", "SELECT GROUP_CONCAT(v) FROM t"] {
+    // What depends on the order of all rows, and is not folded, needs them all.
+    for sql in [
+        "SELECT STD(v) + 1 FROM t",
+        "SELECT MD5(GROUP_CONCAT(v)) FROM t",
+    ] {
         assert_eq!(error_of(&mut c, sql).await.0, 3170);
     }
     drop(proxy);

@@ -2,33 +2,50 @@
 
 use super::decimal::Decimal;
 use super::group::Column;
-use super::value::{Reader, Value};
+use super::value::{DECIMALS_FLOATING, Reader, Value};
 use crate::session::Stop;
 use crate::worker::Worker;
 use router::analyze::comparison::Comparison;
 use router::plan::merge::{ColumnAt, Combine, Comparator, MergeRoute, SortKey};
 use shard::verbs::collation::Pad;
+use std::cmp::Ordering;
 use std::collections::HashMap;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
+
+/// MariaDB compares some columns with a floating point as if they had 31 decimals.
+const DOUBTFUL_DISTANCE: f64 = 1e-31;
 
 /// A condition of HAVING.
 pub(super) struct Condition {
     pub reader: Reader,
     operator: Comparator,
     number: Decimal,
+    /// The same for floating-point values, and the distance from it below which they are equal to it.
+    double: (f64, Option<f64>),
 }
 
 impl Condition {
-    /// True if a value satisfies it; NULL satisfies nothing.
-    pub(super) fn holds(&self, value: &Value) -> bool {
+    /// True if a value satisfies it; NULL satisfies nothing. `None` if servers differ in that.
+    pub(super) fn holds(&self, value: &Value) -> Option<bool> {
         let number = match value {
+            Value::Double(value) => return self.compare(*value).map(|o| self.operator.holds(o)),
             Value::Decimal(d) => Some(d.clone()),
             Value::Int(n) => Decimal::parse(n.to_string().as_bytes()),
             _ => None,
         };
-        number.is_some_and(|n| self.operator.holds(n.compare(&self.number)))
+        Some(number.is_some_and(|n| self.operator.holds(n.compare(&self.number))))
+    }
+
+    fn compare(&self, value: f64) -> Option<Ordering> {
+        let (number, tolerance) = self.double;
+        let distance = (value - number).abs();
+        match tolerance {
+            Some(tolerance) if distance < tolerance => Some(Ordering::Equal),
+            None if distance > 0.0 && distance < DOUBTFUL_DISTANCE => None,
+            _ => value.partial_cmp(&number),
+        }
     }
 }
 
@@ -109,6 +126,18 @@ async fn pads(worker: &Worker, route: &MergeRoute) -> Result<Option<HashMap<Stri
     Ok(Some(out))
 }
 
+/// A number of HAVING, and its tolerance against a column: with fixed decimals, half of the last one.
+fn double_of(digits: &[u8], decimals: u8) -> Option<(f64, Option<f64>)> {
+    let digits = std::str::from_utf8(digits).ok()?;
+    let own = digits.split_once('.').map_or(0, |(_, behind)| behind.len());
+    let decimals = own.max(decimals.into());
+    let tolerance = match decimals < DECIMALS_FLOATING.into() {
+        true => Some(5.0 / 10u128.pow(decimals as u32 + 1) as f64),
+        false => None,
+    };
+    Some((digits.parse().ok()?, tolerance))
+}
+
 struct Fitting<'s> {
     columns: &'s [ResultColumn],
     format: RowFormat,
@@ -138,7 +167,8 @@ impl Fitting<'_> {
         let having = route.having.iter().map(|h| {
             let reader = self.reader(h.at, &Comparison::Value, false)?;
             Some(Condition {
-                reader: Some(reader).filter(Reader::is_exact_number)?,
+                double: double_of(&h.number, self.columns.get(reader.at)?.decimals)?,
+                reader: Some(reader).filter(|r| r.is_exact_number() || r.is_double())?,
                 operator: h.operator,
                 number: Decimal::parse(&h.number)?,
             })

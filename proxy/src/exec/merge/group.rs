@@ -29,7 +29,11 @@ pub(super) enum Column {
         sum: Reader,
         count: Reader,
         scale: usize,
+        /// Of rows with one value of the last key, one counts.
+        is_distinct: bool,
     },
+    /// It is given its value when the group is whole.
+    Folded,
 }
 
 impl Column {
@@ -56,12 +60,18 @@ impl Column {
             Combine::BitAnd => bits(|a, b| a & b),
             Combine::BitOr => bits(|a, b| a | b),
             Combine::BitXor => bits(|a, b| a ^ b),
-            Combine::Average { sum, count } => {
+            Combine::Double(_) | Combine::Concat(_) => Some(Self::Folded),
+            Combine::Average {
+                sum,
+                count,
+                is_distinct,
+            } => {
                 let exact = column.kind == t::NEWDECIMAL && column.decimals <= AVERAGE_SCALE_MAX;
                 exact.then_some(Self::Average {
                     sum: number(visible + sum)?,
                     count: number(visible + count)?,
                     scale: column.decimals.into(),
+                    is_distinct: *is_distinct,
                 })
             }
         }
@@ -77,6 +87,8 @@ pub(super) struct Group {
     pub keys: Vec<Value>,
     /// What its columns have become, once there is a second row.
     changed: Option<Vec<State>>,
+    /// The values and cells of folded columns, by their places.
+    folded: Vec<(usize, Value, Vec<u8>)>,
 }
 
 #[derive(Debug, Clone)]
@@ -96,7 +108,13 @@ impl Group {
             row: row.to_vec(),
             keys,
             changed: None,
+            folded: Vec::new(),
         }
+    }
+
+    /// Gives a folded column its value.
+    pub(super) fn set(&mut self, at: usize, value: Value, cell: Vec<u8>) {
+        self.folded.push((at, value, cell));
     }
 
     /// Adds a row, whose last key may be another than that of the row before. False if it shows what the
@@ -122,7 +140,11 @@ impl Group {
             let n = *n;
             match column {
                 Column::First => is_alike &= shape.cell(&self.row, n)? == shape.cell(row, n)?,
-                Column::SumOfDifferent(_) if !is_different => {}
+                Column::Folded => {}
+                Column::SumOfDifferent(_)
+                | Column::Average {
+                    is_distinct: true, ..
+                } if !is_different => {}
                 _ => is_alike &= state.add(State::of(column, n, shape, row)?, column)?,
             }
         }
@@ -147,14 +169,19 @@ impl Group {
         shape: &RowShape<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Malformed> {
-        let Some(states) = &self.changed else {
+        if self.changed.is_none() && self.folded.is_empty() {
             return shape.put_first(&self.row, visible, out);
-        };
+        }
+        let states = self.changed.iter().flatten();
+        let states = states.chain(std::iter::repeat(&State::Kept));
         let mut cells: Vec<Option<Vec<u8>>> = Vec::with_capacity(visible);
-        for (state, (n, column)) in states.iter().zip(columns).take(visible) {
+        for (state, (n, column)) in states.zip(columns).take(visible) {
             let n = *n;
             cells.push(match state {
-                State::Kept => shape.cell(&self.row, n)?.map(<[u8]>::to_vec),
+                State::Kept => match self.folded.iter().find(|f| f.0 == n) {
+                    Some((_, _, cell)) => Some(cell.clone()),
+                    None => shape.cell(&self.row, n)?.map(<[u8]>::to_vec),
+                },
                 State::Extreme(_, cell) => cell.clone(),
                 State::Number(value) => number_cell(value, shape.format, &shape.columns[n])?,
                 State::Quotient(value, count) => match (value, column) {
@@ -177,6 +204,9 @@ impl Group {
         columns: &[(usize, Column)],
         shape: &RowShape<'_>,
     ) -> Result<Value, Malformed> {
+        if let Some((_, value, _)) = self.folded.iter().find(|f| f.0 == reader.at) {
+            return Ok(value.clone());
+        }
         let place = columns.iter().position(|(at, _)| *at == reader.at);
         let state = self.changed.as_ref().zip(place).and_then(|(c, p)| c.get(p));
         match (state, place.map(|p| &columns[p].1)) {
@@ -195,7 +225,7 @@ impl State {
     /// Of one row.
     fn of(column: &Column, n: usize, shape: &RowShape<'_>, row: &[u8]) -> Result<Self, Malformed> {
         Ok(match column {
-            Column::First => State::Kept,
+            Column::First | Column::Folded => State::Kept,
             Column::Sum(reader) | Column::SumOfDifferent(reader) | Column::Bits(reader, _) => {
                 State::Number(reader.value(shape, row)?)
             }
@@ -295,7 +325,7 @@ fn number_cell(
 }
 
 /// Appends a row of cells as they travel without their lengths.
-fn put_row(cells: &[Option<Vec<u8>>], shape: &RowShape<'_>, out: &mut Vec<u8>) {
+pub(super) fn put_row(cells: &[Option<Vec<u8>>], shape: &RowShape<'_>, out: &mut Vec<u8>) {
     if shape.format == RowFormat::Text {
         for cell in cells {
             match cell {

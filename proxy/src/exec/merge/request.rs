@@ -13,11 +13,21 @@ pub(super) const ROW_BYTES_MAX: usize = 1 << 30;
 
 /// A text with the parameters of the route.
 pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
+    request_with(s, text, route.params.iter().copied(), run)
+}
+
+/// A text with these of the statement's parameters.
+pub(super) fn request_with(
+    s: &Session,
+    text: &[u8],
+    params: impl Iterator<Item = u16>,
+    run: Run<'_>,
+) -> Request {
     let Some(bound) = run.bound else {
         return Request::Query(text.into());
     };
     let key = statement_key(s, text, s.client.database.on_servers());
-    let params: Vec<Param> = route.params.iter().map(|n| Param::Client(*n)).collect();
+    let params: Vec<Param> = params.map(Param::Client).collect();
     bound.request_of(text.into(), key, &params)
 }
 

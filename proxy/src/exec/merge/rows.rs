@@ -1,6 +1,9 @@
 //! The rows of several streams in one order, groups put together, sent to the client.
 
+use super::describe;
 use super::fit::Fit;
+use super::fold::Folds;
+use super::fold::row::{FoldError, FoldedRow};
 use super::group::{Column, Group};
 use super::sort::{Sorted, compare};
 use super::value::Value;
@@ -15,6 +18,8 @@ use errors::{AvailabilityError, ReadError};
 use router::plan::key_literals::KeyLiterals;
 use router::plan::merge::{ColumnAt, MergeRoute};
 use wire::Malformed;
+use wire::cells::RowShape;
+use wire::column::ResultColumn;
 use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
 
@@ -47,6 +52,9 @@ pub(super) struct Merge<'s, C> {
     counts_all: bool,
     /// Groups that satisfied HAVING so far.
     groups: u64,
+    pub folds: Folds,
+    /// The columns of the client, if they are not those that shards send.
+    pub described: Option<&'s [ResultColumn]>,
 }
 
 /// The rows of the order so far, those of the offset among them.
@@ -102,6 +110,8 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             row: Vec::new(),
             counts_all,
             groups: 0,
+            folds: Folds::default(),
+            described: None,
         }
     }
 
@@ -137,6 +147,12 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         let alike = (1..self.streams.len()).all(is_alike);
         let fit = Fit::of(self.worker, route, &columns, format).await?;
         let fit = fit.filter(|_| alike).ok_or(End::Unfit)?;
+        let sent = columns.get(..fit.visible).unwrap_or_default();
+        let agrees = self
+            .described
+            .is_none_or(|d| describe::agrees(d, sent, format));
+        let folds = Folds::of(route, &fit.shape(), fit.visible);
+        self.folds = folds.filter(|_| agrees).ok_or(End::Unfit)?;
         match (&fit.groups, fit.keys.is_empty()) {
             (None, true) => self.any_order(&fit).await?,
             (None, false) => self.sorted(&fit).await?,
@@ -243,6 +259,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         for n in 0..self.streams.len() {
             self.advance(fit, n).await?;
         }
+        let shows_first = route.fold.as_ref().is_some_and(|f| f.is_in_key_order);
         let mut group: Option<Group> = None;
         while let Some(n) = self.smallest(fit) {
             let keys = self.heads[n].take().unwrap_or_default();
@@ -252,12 +269,14 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             let row = self.streams.get(n).1.row();
             match &mut group {
                 Some(g) if compare(by, &g.keys, &keys).is_eq() => {
-                    let (last, next) = (g.keys.get(width..), keys.get(width..));
-                    let last = last.unwrap_or_default();
-                    let is_different = compare(rest, last, next.unwrap_or_default()).is_ne();
-                    let added = g.add(columns, &fit.shape(), (row, is_different));
+                    let last = g.keys.get(width..).unwrap_or_default();
+                    let next = keys.get(width..).unwrap_or_default();
+                    let folded = FoldedRow::of(row, next, compare(rest, last, next).is_ne());
+                    let added = g.add(columns, &fit.shape(), (row, folded.is_different));
                     g.keys = keys;
-                    let alike = self.checked(n, added)?;
+                    let folded = self.folds.add(&fit.shape(), folded);
+                    self.folded(n, folded)?;
+                    let alike = self.checked(n, added)? || shows_first;
                     if g.overflows() {
                         return Err(End::Cut(ReadError::LongSum));
                     }
@@ -268,19 +287,25 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                 _ => {
                     let next = Group::of(row, keys);
                     if let Some(done) = group.replace(next) {
-                        self.leave(fit, columns, done, sorted).await?;
+                        self.leave((fit, route), columns, done, sorted).await?;
                     }
                     if sorted.is_none() && self.is_over() && !self.counts_all {
                         return Ok(());
+                    }
+                    if let Some(g) = &group {
+                        let first =
+                            FoldedRow::of(&g.row, g.keys.get(width..).unwrap_or_default(), true);
+                        let begun = self.folds.begin(&fit.shape(), first);
+                        self.folded(n, begun)?;
                     }
                 }
             }
             self.advance(fit, n).await?;
         }
         match group {
-            Some(done) => self.leave(fit, columns, done, sorted).await,
+            Some(done) => self.leave((fit, route), columns, done, sorted).await,
             // All rows together are a group, and shards that group by more have none if there is no row.
-            None if width == 0 && !rest.is_empty() => Err(End::Ambiguous),
+            None if width == 0 && !rest.is_empty() => Err(End::NoRows),
             None => Ok(()),
         }
     }
@@ -288,23 +313,47 @@ impl<'s, C: ServerConns> Merge<'s, C> {
     /// A group is whole.
     async fn leave(
         &mut self,
-        fit: &Fit,
+        (fit, route): (&Fit, &MergeRoute),
         columns: &[(usize, Column)],
-        group: Group,
+        mut group: Group,
         sorted: &mut Option<Sorted>,
     ) -> Result<(), End> {
         let shape = fit.shape();
+        let finished = self.folds.finish(&shape, &mut group);
+        self.folded(0, finished)?;
+        let mut is_kept = true;
         for condition in &fit.having {
             let value = group.value(&condition.reader, columns, &shape);
-            if !condition.holds(&self.checked(0, value)?) {
-                return Ok(());
-            }
+            let holds = condition.holds(&self.checked(0, value)?);
+            is_kept &= holds.ok_or(End::Cut(ReadError::NotFolded))?;
+        }
+        if let Some(fold) = route
+            .fold
+            .as_ref()
+            .filter(|_| self.limit != Some(0) || self.counts_all)
+        {
+            // Which rows a server has counted by a cut depends on its plan then.
+            let is_odd = !fold.keeps_group_order || self.counts_all;
+            let is_sent = is_kept && self.seen >= self.offset;
+            let is_cut = self.folds.warn(is_sent || sorted.is_some() || is_odd);
+            self.folds.is_unsure |= is_cut && is_odd;
+        }
+        if self.folds.is_unsure && !self.is_flushed {
+            return Err(End::Ambiguous);
+        }
+        if !is_kept {
+            return Ok(());
         }
         self.groups += 1;
         let mut row = std::mem::take(&mut self.row);
         row.clear();
         let put = group.put((columns, fit.visible), &shape, &mut row);
         self.checked(0, put)?;
+        if let Some(described) = self.described {
+            let columns = shape.columns.get(..fit.visible).unwrap_or_default();
+            let restated = describe::restate(&mut row, &RowShape { columns, ..shape }, described);
+            self.checked(0, restated)?;
+        }
         let Some(sorted) = sorted else {
             self.send(fit, &row).await?;
             self.row = row;
@@ -371,6 +420,14 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
+    fn folded(&mut self, n: usize, result: Result<(), FoldError>) -> Result<(), End> {
+        match result {
+            Ok(()) => Ok(()),
+            Err(FoldError::Malformed(e)) => self.checked(n, Err(e)),
+            Err(FoldError::Beyond(error)) => Err(End::Cut(error)),
+        }
+    }
+
     /// True if no row behind those seen is wanted.
     fn is_over(&self) -> bool {
         let end = self.limit.map(|l| self.offset.saturating_add(l));
@@ -383,7 +440,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
         let (caps, status) = (self.io.capabilities, self.status);
         let columns = fit.columns.get(..fit.visible).unwrap_or_default();
-        let writer = &mut self.writer;
+        let (columns, writer) = (self.described.unwrap_or(columns), &mut self.writer);
         self.io.put_packets(|out, seq| {
             *writer = Some(ResultWriter::begin(out, seq, columns, caps, status));
         });
@@ -449,7 +506,12 @@ impl<'s, C: ServerConns> Merge<'s, C> {
     }
 
     async fn flush_some(&mut self) -> Result<(), End> {
-        match self.io.queued() > OUT_BYTES_MAX {
+        // Until the client has something, a group that cannot be folded lets the statement run on copies.
+        let bytes_max = match self.is_flushed || self.folds.is_empty() {
+            true => OUT_BYTES_MAX,
+            false => HELD_BYTES_MAX,
+        };
+        match self.io.queued() > bytes_max {
             true => self.flush().await,
             false => Ok(()),
         }
@@ -470,6 +532,8 @@ pub(super) enum End {
     Unfit,
     /// Rows of one group show themselves differently: one server would choose by the order of its rows.
     Ambiguous,
+    /// No shard has a row, so each of them has the answer to the client's statement.
+    NoRows,
     /// Rows that are held back may not be the first, or are too many bytes for that.
     Unproven,
     /// Values are longer than servers keep them: the error for a client that has rows already.

@@ -9,9 +9,9 @@ use wire::cells::RowShape;
 use wire::column::{ResultColumn, column_type as t};
 use wire::resultset::RowFormat;
 
-const UNSIGNED: u16 = 0x20;
+pub(super) const UNSIGNED: u16 = 0x20;
 /// Decimals from which on a column says that its point is floating.
-const DECIMALS_FLOATING: u8 = 31;
+pub(super) const DECIMALS_FLOATING: u8 = 31;
 /// Servers sort texts by so many bytes of their weights (max_sort_length).
 const SORTED_BYTES: usize = 1024;
 
@@ -87,6 +87,12 @@ impl Reader {
         })
     }
 
+    /// For a column of numbers or times.
+    pub(super) fn of_value(shape: &RowShape<'_>, at: usize) -> Option<Self> {
+        let column = (at, shape.columns.get(at)?);
+        Self::new(column, shape.format, &Comparison::Value, None, false)
+    }
+
     /// The same for rows that servers have sorted by the column. MySQL sorts by all of what is not padded.
     pub(super) fn of_sorted(self, mariadb: bool) -> Self {
         let is_cut = match self.reading {
@@ -155,6 +161,10 @@ impl Reader {
             Reading::Bytes(Pad::Spaces(space)) => compare_padded(a, b, space),
             _ => a.cmp(b),
         }
+    }
+
+    pub(super) fn is_double(&self) -> bool {
+        matches!(self.reading, Reading::Double)
     }
 
     /// The kind of the column, for those who compute with it.

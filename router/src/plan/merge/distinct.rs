@@ -1,9 +1,9 @@
-//! COUNT(DISTINCT x) and SUM(DISTINCT x): shards group by x too, so that each of its values comes once, in
+//! COUNT, SUM and AVG of DISTINCT x: shards group by x too, so that each of its values comes once, in
 //! order, and the same value of another shard is next to it.
 
 use super::find::Finder;
 use super::{Combine, Hidden, Key};
-use crate::analyze::block::Piece;
+use crate::analyze::block::{Meaning, Piece};
 use crate::analyze::calls::Call;
 use sql::TokenRange;
 use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
@@ -12,6 +12,8 @@ use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
 pub(super) struct Distinct {
     pub key: Key,
     pub tokens: TokenRange,
+    /// The column that it is, if it is nothing else.
+    column: Option<(Meaning, String)>,
 }
 
 impl<'s, 'a> Finder<'s, 'a> {
@@ -38,11 +40,18 @@ impl<'s, 'a> Finder<'s, 'a> {
             {
                 return None;
             }
-            let key = self.add(Hidden::Of(by.clone(), tokens), by);
+            let column = self.named(piece, e).zip(self.column(piece, e));
+            let column = column.map(|(named, column)| (named.meaning, column.name.clone()));
             match &found {
-                Some(known) if known.key != key => return None,
-                Some(_) => {}
-                None => found = Some(Distinct { key, tokens }),
+                Some(known) if column.is_some() && known.column == column => {}
+                Some(_) => return None,
+                None => {
+                    found = Some(Distinct {
+                        key: self.add(Hidden::Of(by.clone(), tokens), by),
+                        tokens,
+                        column,
+                    });
+                }
             }
         }
         Some(found)
@@ -53,14 +62,11 @@ impl<'s, 'a> Finder<'s, 'a> {
         let Expr::Function(f) = piece.expr else {
             return None;
         };
-        let mut aggregates = piece
-            .calls
-            .iter()
-            .map(|c| &self.a.calls[*c])
-            .filter(|c| c.is_aggregate());
-        let only = aggregates
-            .next()
-            .filter(|c| c.is_distinct && aggregates.next().is_none())?;
+        let only = self.only_aggregate(piece)?;
+        let is_it = only.is_distinct && only.name == f.name.to_string();
+        if !is_it || only.name.eq_ignore_ascii_case("GROUP_CONCAT") {
+            return None;
+        }
         let FunctionArguments::List(list) = &f.args else {
             return None;
         };
@@ -73,9 +79,13 @@ impl<'s, 'a> Finder<'s, 'a> {
     }
 
     /// What becomes of such an item in the rows of one group.
-    pub(super) fn combine_distinct(&self, piece: &Piece<'_>) -> Option<Combine> {
+    pub(super) fn combine_distinct(&mut self, piece: &Piece<'_>) -> Option<Combine> {
         let (call, _) = self.distinct_call(piece)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
-        matches!(name.as_str(), "COUNT" | "SUM").then_some(Combine::SumOfDifferent)
+        match name.as_str() {
+            "COUNT" | "SUM" => Some(Combine::SumOfDifferent),
+            "AVG" if !self.hides_digits(piece, call.arguments?) => self.average(call),
+            _ => None,
+        }
     }
 }

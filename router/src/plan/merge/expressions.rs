@@ -15,7 +15,7 @@ const FIXED_DIGITS: &[u8] = b"YymdHhIisSfTjUuVv";
 const FORMAT_BYTES_MAX: usize = 40;
 
 /// The arguments of a call, if it is one of these functions.
-fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
+pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
     let name = f.name.to_string();
     let is_it = names.iter().any(|n| name.eq_ignore_ascii_case(n));
     let (FunctionArguments::List(list), true) = (&f.args, is_it) else {
@@ -29,7 +29,7 @@ fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
 }
 
 /// The expressions of which `e` chooses one.
-fn choices(e: &Expr) -> Option<Vec<&Expr>> {
+pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
     match e {
         Expr::Nested(e) => Some(vec![e]),
         Expr::Case {

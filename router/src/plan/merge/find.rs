@@ -1,5 +1,6 @@
 //! Whether a query can be merged, and how.
 
+use super::fold::RowOrder;
 use super::{Combine, Hidden, Key, Limit, Merge, Tail};
 use crate::analyze::Analysis;
 use crate::analyze::block::{
@@ -11,10 +12,13 @@ use crate::analyze::condition::source;
 use crate::analyze::origin::Origin;
 use crate::args::Source;
 use crate::functions::BuiltIn;
-use catalog::definition::TableDefinition;
+use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 use sql::{Op, TokenKind, TokenRange};
 use sqlparser::ast::Expr;
+
+/// Characters of a text that every server sorts by.
+pub(super) const CHARS_MAX: u32 = 255;
 
 /// Looks at one query.
 pub(super) struct Finder<'s, 'a> {
@@ -30,6 +34,8 @@ pub(super) struct Finder<'s, 'a> {
     pub has_whole_groups: bool,
     /// Pairs of literals that were taken to be equal.
     pub equal: Vec<(u32, u32)>,
+    /// The orders in which aggregates need the rows of a group.
+    pub row_orders: Vec<RowOrder>,
 }
 
 impl<'s, 'a> Finder<'s, 'a> {
@@ -85,6 +91,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             items: Vec::new(),
             has_whole_groups: false,
             equal: Vec::new(),
+            row_orders: Vec::new(),
         })
     }
 
@@ -167,6 +174,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             tail,
             limit,
             groups: None,
+            fold: None,
             other_parts: Vec::new(),
             looks_first: false,
             locked: None,
@@ -305,12 +313,16 @@ impl<'s, 'a> Finder<'s, 'a> {
 
     /// Adds a column.
     pub(super) fn add(&mut self, hidden: Hidden, by: Comparison) -> Key {
+        Key::Hidden(self.add_column(hidden), by)
+    }
+
+    /// The same; gives its number.
+    pub(super) fn add_column(&mut self, hidden: Hidden) -> usize {
         let known = self.hidden.iter().position(|h| *h == hidden);
-        let n = known.unwrap_or_else(|| {
+        known.unwrap_or_else(|| {
             self.hidden.push(hidden);
             self.hidden.len() - 1
-        });
-        Key::Hidden(n, by)
+        })
     }
 
     /// The item of the select list that is the same expression.
@@ -347,16 +359,6 @@ impl<'s, 'a> Finder<'s, 'a> {
     /// True if it uses texts that may be longer than what servers sort by (max_sort_length): equal ones
     /// need not stand next to each other then.
     pub(super) fn is_long(&self, piece: &Piece<'_>) -> bool {
-        const CHARS_MAX: u32 = 255;
-        let long = [
-            "text",
-            "mediumtext",
-            "longtext",
-            "blob",
-            "mediumblob",
-            "longblob",
-            "json",
-        ];
         let chars = piece.columns.iter().map(|c| {
             let column = match self.origin(c) {
                 Some(Origin::Column(i)) => self.a.instances[i].table().zip(c.name.last()),
@@ -364,17 +366,7 @@ impl<'s, 'a> Finder<'s, 'a> {
                 _ => return 0,
             };
             let column = column.and_then(|(t, n)| t.definition.column(&n.value));
-            let data_type = column.map_or("", |c| &c.data_type);
-            let length = data_type
-                .split(['(', ')'])
-                .nth(1)
-                .and_then(|n| n.parse().ok());
-            let is = |kinds: &[&str]| kinds.iter().any(|k| data_type.starts_with(k));
-            match is(&["char", "varchar", "binary", "varbinary"]) {
-                true => length.unwrap_or(CHARS_MAX + 1),
-                false if is(&long) => CHARS_MAX + 1,
-                false => 0,
-            }
+            column.map_or(0, chars_of)
         });
         chars.fold(0, u32::saturating_add) > CHARS_MAX
     }
@@ -404,14 +396,14 @@ impl<'s, 'a> Finder<'s, 'a> {
 
     /// The same of a part of a piece.
     pub(super) fn is_bit_column(&self, piece: &Piece<'_>, e: &Expr) -> bool {
-        let name = match e {
-            Expr::Identifier(name) => Some(name),
-            Expr::CompoundIdentifier(parts) => parts.last(),
-            _ => None,
-        };
-        let definition = self.definition(piece, e);
-        let column = definition.zip(name).and_then(|(d, n)| d.column(&n.value));
+        let column = self.column(piece, e);
         column.is_some_and(|c| c.data_type.starts_with("bit"))
+    }
+
+    /// The column of a table that a name in a piece is.
+    pub(super) fn column(&self, piece: &Piece<'a>, name: &Expr) -> Option<&'s Column> {
+        let last = self.named(piece, name)?.name.last()?;
+        self.definition(piece, name)?.column(&last.value)
     }
 
     /// The definition of the table whose column a name in a piece is.
@@ -446,4 +438,25 @@ pub(super) fn same(a: &Piece<'_>, b: &Piece<'_>) -> bool {
     };
     let last = |c: &NamedColumn<'_>| c.name.last().map(|n| n.value.to_lowercase());
     matches!(a.meaning, Meaning::Instance(_)) && a.meaning == b.meaning && last(a) == last(b)
+}
+
+/// How long a text of a column can be, or more than `CHARS_MAX`; 0 for other types.
+pub(super) fn chars_of(column: &Column) -> u32 {
+    let long = [
+        "text",
+        "mediumtext",
+        "longtext",
+        "blob",
+        "mediumblob",
+        "longblob",
+        "json",
+    ];
+    let data_type = &column.data_type;
+    let length = data_type.split(['(', ')']).nth(1);
+    let is = |kinds: &[&str]| kinds.iter().any(|k| data_type.starts_with(k));
+    match is(&["char", "varchar", "binary", "varbinary"]) {
+        true => length.and_then(|n| n.parse().ok()).unwrap_or(CHARS_MAX + 1),
+        false if is(&long) => CHARS_MAX + 1,
+        false => 0,
+    }
 }

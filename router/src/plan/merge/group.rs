@@ -49,7 +49,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         let having = self.having(&columns)?;
         let is_sorted_again = !leave.is_empty();
         let (mut keys, mut sort) = (Vec::new(), Vec::new());
-        for (g, descending) in order {
+        for &(g, descending) in &order {
             keys.push((groups[g].key.clone(), descending));
             sort.push((groups[g].tokens, descending));
         }
@@ -59,26 +59,17 @@ impl<'s, 'a> Finder<'s, 'a> {
             sort.push((distinct.tokens, false));
             group_also = Some((self.end_of_groups()?, distinct.tokens));
         }
-        let whole = groups.is_empty() || !having.is_empty() || distinct.is_some();
-        let limit = self.limit(!is_sorted_again && !whole)?;
-        let order_by = self.query.clauses.order_by;
-        let tail = Tail {
-            behind: self.block.clauses?.end.checked_sub(1)?,
-            order_by: order_by.map(|c| c.whole),
-            sort,
-            sort_also: order_by.filter(|_| is_sorted_again).map(|c| c.content),
-            having: self.block.clauses?.having.map(|c| (c.whole, c.content)),
-            limit: self.query.clauses.limit.map(|c| c.whole),
-            group_also,
+        let fold = match self.row_orders.pop() {
+            // Rows come in one order alone.
+            Some(rows) if distinct.is_some() || self.row_orders.iter().any(|o| *o != rows) => {
+                return None;
+            }
+            Some(rows) => Some(Box::new(self.fold(&rows, (&groups, &order), &mut keys)?)),
+            None => None,
         };
-        let lost = |given: bool, place: &Option<TokenRange>| given && place.is_none();
-        let copied = [tail.sort_also, tail.having.map(|h| h.1)];
-        if lost(!self.query.order_by.is_empty(), &tail.order_by)
-            || lost(!having.is_empty(), &tail.having.map(|h| h.0))
-            || copied.into_iter().flatten().any(|c| self.has_params(c))
-        {
-            return None;
-        }
+        let whole = groups.is_empty() || !having.is_empty() || keys.len() > groups.len();
+        let limit = self.limit(!is_sorted_again && !whole)?;
+        let tail = self.tail(sort, is_sorted_again && fold.is_none(), group_also)?;
         Some(Merge {
             last_item,
             hidden: self.hidden,
@@ -97,12 +88,37 @@ impl<'s, 'a> Finder<'s, 'a> {
                 is_sorted_again,
                 leave,
             }),
+            fold,
             equal: self.equal,
         })
     }
 
+    /// What shards get behind their groups; with `sorts_also`, the client's ORDER BY stays behind `sort`.
+    fn tail(
+        &self,
+        sort: Vec<(TokenRange, bool)>,
+        sorts_also: bool,
+        group_also: Option<(u32, TokenRange)>,
+    ) -> Option<Tail> {
+        let order_by = self.query.clauses.order_by;
+        let tail = Tail {
+            behind: self.block.clauses?.end.checked_sub(1)?,
+            order_by: order_by.map(|c| c.whole),
+            sort,
+            sort_also: order_by.filter(|_| sorts_also).map(|c| c.content),
+            having: self.block.clauses?.having.map(|c| (c.whole, c.content)),
+            limit: self.query.clauses.limit.map(|c| c.whole),
+            group_also,
+        };
+        let is_lost = !self.query.order_by.is_empty() && tail.order_by.is_none()
+            || !self.block.having.is_empty() && tail.having.is_none();
+        let copied = [tail.sort_also, tail.having.map(|h| h.1)];
+        let has_params = copied.into_iter().flatten().any(|c| self.has_params(c));
+        (!is_lost && !has_params).then_some(tail)
+    }
+
     /// The token behind which shards can group by more.
-    fn end_of_groups(&self) -> Option<u32> {
+    pub(super) fn end_of_groups(&self) -> Option<u32> {
         let clauses = self.block.clauses?;
         match clauses.group_by {
             Some(group) => group.content.end.checked_sub(1),
@@ -276,9 +292,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         let Expr::Function(f) = e else {
             return None;
         };
-        let calls = piece.calls.iter().map(|c| &self.a.calls[*c]);
-        let mut aggregates = calls.filter(|c| c.is_aggregate());
-        let only = aggregates.next().filter(|_| aggregates.next().is_none())?;
+        let only = self.only_aggregate(piece)?;
         let FunctionArguments::List(list) = &f.args else {
             return None;
         };
@@ -310,7 +324,8 @@ impl<'s, 'a> Finder<'s, 'a> {
             let follows = class.is_of_one_row() && !class.effects.clock && by_groups;
             return (is_group || follows).then_some(Combine::First);
         }
-        if let Some(combine) = self.combine_distinct(piece) {
+        let folded = self.folded(piece, piece.expr, Some(n));
+        if let Some(combine) = folded.or_else(|| self.combine_distinct(piece)) {
             return Some(combine);
         }
         let (call, argument) = self.aggregate(piece, piece.expr)?;
@@ -347,16 +362,18 @@ impl<'s, 'a> Finder<'s, 'a> {
             }
             ("AVG", Some(e)) => {
                 self.copied(piece).filter(|_| self.is_quiet(piece, e))?;
-                let mut add = |f| match self.add(Hidden::Call(f, arguments?), Comparison::Value) {
-                    Key::Hidden(n, _) => Some(n),
-                    _ => None,
-                };
-                Combine::Average {
-                    sum: add("SUM")?,
-                    count: add("COUNT")?,
-                }
+                self.average(call)?
             }
             _ => return None,
+        })
+    }
+
+    /// Adds the columns that an average is made of.
+    pub(super) fn average(&mut self, call: &Call) -> Option<Combine> {
+        Some(Combine::Average {
+            sum: self.add_column(Hidden::Call("SUM", call.arguments?)),
+            count: self.add_column(Hidden::Call("COUNT", call.arguments?)),
+            is_distinct: call.is_distinct,
         })
     }
 }
@@ -365,9 +382,9 @@ impl Combine {
     /// True if its values are numbers, whatever they are made of.
     pub(super) fn is_number(&self) -> bool {
         match self {
-            Combine::First | Combine::Min(..) | Combine::Max(..) => false,
+            Combine::First | Combine::Min(..) | Combine::Max(..) | Combine::Concat(_) => false,
             Combine::Sum | Combine::SumOfDifferent | Combine::Average { .. } => true,
-            Combine::BitAnd | Combine::BitOr | Combine::BitXor => true,
+            Combine::BitAnd | Combine::BitOr | Combine::BitXor | Combine::Double(_) => true,
         }
     }
 }

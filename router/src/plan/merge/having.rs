@@ -45,6 +45,7 @@ impl<'s, 'a> Finder<'s, 'a> {
                     | Combine::BitAnd
                     | Combine::BitOr
                     | Combine::BitXor
+                    | Combine::Double(_)
             );
             return exact.then_some(ColumnAt::Visible(n));
         }
@@ -54,7 +55,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         }
     }
 
-    /// Adds a column for a count or a sum that is not selected.
+    /// Adds a column for a count, a sum or a variance that is not selected.
     pub(super) fn added_number(&mut self, piece: &'s Piece<'a>, e: &Expr) -> Option<Key> {
         let (call, argument) = self.aggregate(piece, e)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
@@ -62,14 +63,16 @@ impl<'s, 'a> Finder<'s, 'a> {
         let certain = piece.queries.is_empty() && !piece.has_unresolved && !piece.reads_variables;
         let place = call.tokens.filter(|_| quiet && certain)?;
         let sums = matches!(name.as_str(), "COUNT" | "SUM");
-        if !sums || self.has_params(place) {
+        if self.has_params(place) {
             return None;
         }
+        let folded = self.folded(piece, e, None);
+        let combine = folded.or(sums.then_some(Combine::Sum))?;
         let key = self.add(Hidden::Of(Comparison::Value, place), Comparison::Value);
         if let Key::Hidden(n, _) = &key
             && !self.added.iter().any(|(known, _)| known == n)
         {
-            self.added.push((*n, Combine::Sum));
+            self.added.push((*n, combine));
         }
         Some(key)
     }

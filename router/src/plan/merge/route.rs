@@ -1,7 +1,7 @@
 //! A merge with the values of one execution put in.
 
 use super::expressions::has_fixed_digits;
-use super::{Comparator, FirstLocked, GroupMerge, Hidden, Key, Merge};
+use super::{Combine, Comparator, FirstLocked, FoldRoute, GroupMerge, Hidden, Key, Merge};
 use crate::analyze::comparison::Comparison;
 use crate::args::{Args, ParamRef, Source};
 use crate::plan::forward::{RouteContext, Shards};
@@ -55,6 +55,8 @@ pub struct MergeRoute {
     pub keys: Vec<SortKey>,
     /// How rows of one group become one.
     pub groups: Option<GroupMerge>,
+    /// Shards send the rows of these groups one by one.
+    pub fold: Option<FoldRoute>,
     /// Groups that do not satisfy these are left out.
     pub having: Vec<HavingValue>,
     /// The order in which groups leave, if it is another one.
@@ -69,6 +71,14 @@ pub struct MergeRoute {
     pub first_locked: Option<FirstLocked>,
     /// A column with literals that name each row, which are kept for another statement.
     pub literals: Option<ColumnAt>,
+}
+
+impl MergeRoute {
+    /// True if the proxy joins the texts of a GROUP_CONCAT.
+    pub fn has_concat(&self) -> bool {
+        let mut columns = self.groups.iter().flat_map(|g| &g.columns);
+        columns.any(|c| matches!(c, Combine::Concat(_)))
+    }
 }
 
 impl Merge {
@@ -88,8 +98,9 @@ impl Merge {
         if session.cursor || self.equal.iter().any(|(a, b)| text_of(*a) != text_of(*b)) {
             return None;
         }
-        if session.select_limit.is_some() && self.tail.group_also.is_some() {
-            // It would cut what different values are counted from.
+        let groups_finer = self.tail.group_also.is_some() || self.fold.is_some();
+        if session.select_limit.is_some() && groups_finer {
+            // It would cut the rows that a group is made of.
             return None;
         }
         let (mut limit, mut offset) = (None, 0);
@@ -130,6 +141,7 @@ impl Merge {
             hidden: self.hidden.len(),
             keys,
             groups: self.groups.clone(),
+            fold: self.fold.as_ref().map(|f| f.route(args)),
             having,
             leave,
             offset,
@@ -155,6 +167,7 @@ impl Merge {
             hidden: 0,
             keys: Vec::new(),
             groups: None,
+            fold: None,
             having: Vec::new(),
             leave: Vec::new(),
             offset: 0,
@@ -215,8 +228,11 @@ impl Merge {
         for (last_item, hidden) in others.chain([(self.last_item, &self.hidden)]) {
             splices.replace(behind(last_item), Self::added(hidden, args));
         }
+        let is_more = self.groups.as_ref().is_some_and(|g| g.keys > 0);
+        if let Some(fold) = &self.fold {
+            fold.splice(args, is_more, &mut splices);
+        }
         if let Some((token, range)) = self.tail.group_also {
-            let is_more = self.groups.as_ref().is_some_and(|g| g.keys > 0);
             let mut group = if is_more {
                 b", ".to_vec()
             } else {
@@ -225,18 +241,6 @@ impl Merge {
             group.extend_from_slice(&text_of(range));
             splices.replace(behind(token), group);
         }
-        let mut sort = Vec::new();
-        for (range, is_descending) in &self.tail.sort {
-            sort.extend_from_slice(if sort.is_empty() {
-                b" ORDER BY "
-            } else {
-                b", "
-            });
-            sort.extend_from_slice(&text_of(*range));
-            if *is_descending {
-                sort.extend_from_slice(b" DESC");
-            }
-        }
         if let Some((whole, content)) = self.tail.having {
             // It keeps every group, but columns are described as those of a statement with HAVING.
             let mut having = b"HAVING COALESCE((".to_vec();
@@ -244,10 +248,7 @@ impl Merge {
             having.extend_from_slice(b"), 1) >= 0");
             splices.replace(whole.bytes(args.tokens), having);
         }
-        if let Some(also) = self.tail.sort_also {
-            sort.extend_from_slice(b", ");
-            sort.extend_from_slice(&text_of(also));
-        }
+        let sort = self.order_by(args);
         match self.tail.order_by {
             Some(range) => splices.replace(range.bytes(args.tokens), sort),
             None if sort.is_empty() => {}
@@ -258,6 +259,22 @@ impl Merge {
             splices.replace(range.bytes(args.tokens), limit);
         }
         splices.apply_beside_comments(args.text, args.tokens)
+    }
+
+    /// The ORDER BY of shards, if it is not the client's.
+    fn order_by(&self, args: &Args<'_>) -> Vec<u8> {
+        let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range).into_owned();
+        let mut items = Vec::new();
+        for (range, is_descending) in &self.tail.sort {
+            let direction: &[u8] = if *is_descending { b" DESC" } else { b"" };
+            items.push([&text_of(*range), direction].concat());
+        }
+        items.extend(self.fold.iter().map(|f| f.order_by.clone().into_bytes()));
+        items.extend(self.tail.sort_also.map(text_of));
+        match items.is_empty() {
+            true => Vec::new(),
+            false => [&b" ORDER BY "[..], &items.join(&b", "[..])].concat(),
+        }
     }
 
     /// The columns that are added, with a comma in front of each.
@@ -273,6 +290,11 @@ impl Merge {
                     added.push(b'(');
                     added.extend_from_slice(&text_of(*arguments));
                     added.push(b')');
+                }
+                Hidden::Around(before, range, after) => {
+                    added.extend_from_slice(before.as_bytes());
+                    added.extend_from_slice(&text_of(*range));
+                    added.extend_from_slice(after.as_bytes());
                 }
                 Hidden::Of(by, range) => {
                     // The text may be in another character set than ours.
@@ -302,7 +324,7 @@ impl Merge {
             params.split_at(params.partition_point(|p| p.0 <= self.last_item as usize));
         let added = self.hidden.iter().flat_map(|hidden| {
             let places = match hidden {
-                Hidden::Of(_, range) | Hidden::Call(_, range) => {
+                Hidden::Of(_, range) | Hidden::Call(_, range) | Hidden::Around(_, range, _) => {
                     range.start as usize..range.end as usize
                 }
                 Hidden::Column(_) => 0..0,

@@ -1,0 +1,151 @@
+//! Sums, averages and variances in floating point. Each operation is the one that servers do, in their order:
+//! any other formula has other last digits.
+
+use super::row::FoldError;
+use crate::exec::merge::double_text;
+use crate::exec::merge::value::{DECIMALS_FLOATING, Reader, Value};
+use errors::ReadError;
+use router::plan::merge::{FoldedDouble, Statistic};
+use wire::cells::RowShape;
+use wire::column::column_type as t;
+use wire::resultset::RowFormat;
+
+/// Powers of ten up to this one are exact.
+const ROUND_DIGITS_MAX: i128 = 22;
+
+/// One such aggregate.
+pub(super) struct Running {
+    statistic: Statistic,
+    value: Reader,
+    /// The digits of ROUND, and what it makes of a small negative number.
+    round: Option<(Reader, Reader)>,
+    decimals: u8,
+    count: u64,
+    /// The sum; for a variance, that of the squared distances from `mean` (Welford's method).
+    sum: f64,
+    mean: f64,
+}
+
+impl Running {
+    /// For the column `at`; added ones stand behind `visible`.
+    pub(super) fn new(
+        plan: &FoldedDouble,
+        shape: &RowShape<'_>,
+        (at, visible): (usize, usize),
+    ) -> Option<Self> {
+        let added = |n: usize| Reader::of_value(shape, visible + n);
+        let whole = |c: &&wire::column::ResultColumn| c.decimals >= DECIMALS_FLOATING;
+        shape.columns.get(visible + plan.value).filter(whole)?;
+        let round = match plan.round {
+            Some((digits, zero)) => Some((added(digits)?, added(zero)?)),
+            None => None,
+        };
+        Some(Self {
+            statistic: plan.statistic,
+            value: added(plan.value).filter(Reader::is_double)?,
+            round,
+            decimals: shape
+                .columns
+                .get(at)
+                .filter(|c| c.kind == t::DOUBLE)?
+                .decimals,
+            count: 0,
+            sum: 0.0,
+            mean: 0.0,
+        })
+    }
+
+    pub(super) fn has_fixed_decimals(&self) -> bool {
+        self.decimals < DECIMALS_FLOATING
+    }
+
+    pub(super) fn begin(&mut self) {
+        self.count = 0;
+    }
+
+    pub(super) fn add(&mut self, shape: &RowShape<'_>, row: &[u8]) -> Result<(), FoldError> {
+        let Value::Double(number) = self.value.value(shape, row)? else {
+            return Ok(());
+        };
+        self.count += 1;
+        match (self.statistic, self.count) {
+            (Statistic::Spread { .. }, 1) => (self.mean, self.sum) = (number, 0.0),
+            (Statistic::Spread { .. }, count) => {
+                let distance = number - self.mean;
+                self.mean += distance / count as f64;
+                self.sum += distance * (number - self.mean);
+            }
+            (_, 1) => self.sum = number,
+            _ => self.sum += number,
+        }
+        Ok(())
+    }
+
+    /// True if all numbers were -0: their sum has a sign only where a server keeps it in a temporary table.
+    pub(super) fn is_negative_zero(&self) -> bool {
+        self.count > 0 && self.sum == 0.0 && self.sum.is_sign_negative()
+    }
+
+    /// Its value, with `row` any of the group; `None` for NULL.
+    pub(super) fn finish(
+        &self,
+        shape: &RowShape<'_>,
+        row: &[u8],
+    ) -> Result<Option<f64>, FoldError> {
+        let number = match (self.statistic, self.count) {
+            (_, 0) => return Ok(None),
+            (Statistic::Sum, _) => self.sum + 0.0,
+            (Statistic::Average, count) => (self.sum + 0.0) / count as f64,
+            (Statistic::Spread { is_of_sample, .. }, 1) if is_of_sample => return Ok(None),
+            (
+                Statistic::Spread {
+                    is_of_sample,
+                    is_deviation,
+                },
+                count,
+            ) => {
+                let variance = self.sum / (count - u64::from(is_of_sample)) as f64;
+                if is_deviation {
+                    variance.sqrt()
+                } else {
+                    variance
+                }
+            }
+        };
+        let beyond = || FoldError::Beyond(ReadError::NotFolded);
+        if !number.is_finite() {
+            // Servers answer 0, NULL, the largest number or an error, by their kind and their plan.
+            return Err(beyond());
+        }
+        let Some((digits, zero)) = &self.round else {
+            return Ok(Some(number));
+        };
+        match (digits.value(shape, row)?, zero.value(shape, row)?) {
+            (Value::Int(digits @ 0..=ROUND_DIGITS_MAX), Value::Double(zero)) => {
+                Ok(Some(rounded(number, digits as u32, zero)))
+            }
+            _ => Err(beyond()),
+        }
+    }
+
+    /// A value as it travels.
+    pub(super) fn cell(&self, number: f64, format: RowFormat) -> Vec<u8> {
+        match format {
+            RowFormat::Text => double_text::text(number, self.decimals).into_bytes(),
+            RowFormat::Binary => number.to_le_bytes().to_vec(),
+        }
+    }
+}
+
+/// ROUND; `zero` is what becomes of a negative number that is rounded away.
+fn rounded(number: f64, digits: u32, zero: f64) -> f64 {
+    let scale = 10u128.pow(digits) as f64;
+    let rounded = (number * scale).round_ties_even() / scale;
+    if rounded.is_infinite() {
+        return number;
+    }
+    match rounded == 0.0 && rounded.is_sign_negative() {
+        true => zero,
+        false => rounded,
+    }
+}
