@@ -21,6 +21,7 @@ mod from;
 pub mod information_schema;
 pub mod instance;
 mod items;
+pub mod leading;
 pub mod link;
 pub mod origin;
 pub mod outline_text;

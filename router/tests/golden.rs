@@ -173,6 +173,14 @@ fn shop() -> Catalog {
             ("pay", "double"),
         ],
     );
+    b.typed(
+        "payments",
+        &[
+            ("id", "bigint(20)"),
+            ("bill", "bigint(20)"),
+            ("at", "timestamp"),
+        ],
+    );
     b.table("city", &["id", "name"], None, Placement::Reference);
     b.table(
         "notes",

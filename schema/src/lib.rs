@@ -5,6 +5,7 @@
 mod column;
 pub mod difference;
 pub mod foreign_key;
+pub mod indexes;
 pub mod key;
 mod quoting;
 pub mod read;

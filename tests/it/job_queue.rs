@@ -1,17 +1,17 @@
 //! Workers that take jobs with LIMIT and SKIP LOCKED get and lock the rows that they would on one server.
 
-use crate::cluster::{database, plain, shared};
-use crate::locked_rows::{both, fill, locked, session};
+use crate::cluster::{database, shared};
+use crate::locked_rows::{Site, locked, session, sites};
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 /// What four workers get one after the other, and the rows of `t` that are locked after each.
-async fn turns(port: u16, db: &str, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)> {
+async fn turns(site: &Site, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)> {
     let (mut workers, mut turns) = (Vec::new(), Vec::new());
-    let mut other = session(port, db).await;
+    let mut other = site.session().await;
     for _ in 0..4 {
-        let mut c = session(port, db).await;
+        let mut c = site.session().await;
         let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
         // A savepoint frees no rows once the transaction has used a shard.
         run(&mut c, &[&level, "BEGIN", "SELECT COUNT(*) FROM u"]).await;
@@ -31,12 +31,10 @@ async fn turns(port: u16, db: &str, level: &str, sql: &str) -> Vec<(Vec<u32>, Ve
 
 #[tokio::test]
 async fn each_worker_locks_the_rows_that_it_gets() {
-    let [(mut ours, _), _] = both().await;
-    let db: String = ours
-        .query_first("SELECT DATABASE()")
-        .await
-        .unwrap()
-        .unwrap();
+    workers_lock_their_rows(&sites().await).await;
+}
+
+pub async fn workers_lock_their_rows([ours, theirs]: &[Site; 2]) {
     for sql in [
         "SELECT id FROM t WHERE done = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
         "SELECT id * ? FROM t j WHERE j.done = ? OR v < 0 ORDER BY j.id LIMIT ? FOR UPDATE SKIP LOCKED",
@@ -46,8 +44,8 @@ async fn each_worker_locks_the_rows_that_it_gets() {
         "SELECT id FROM t WHERE id > 1900 AND NOW() > 0 ORDER BY id LIMIT 4 FOR UPDATE SKIP LOCKED",
     ] {
         for level in ["READ COMMITTED", "REPEATABLE READ"] {
-            let expected = turns(plain().shard_port, &db, level, sql).await;
-            let got = turns(shared().port, &db, level, sql).await;
+            let expected = turns(theirs, level, sql).await;
+            let got = turns(ours, level, sql).await;
             assert_eq!(got, expected, "{level}: {sql}");
         }
     }
@@ -55,12 +53,15 @@ async fn each_worker_locks_the_rows_that_it_gets() {
 
 #[tokio::test]
 async fn without_an_order_shards_give_what_is_missing() {
-    let (mut c, db) = database().await;
-    fill(&mut c).await;
+    let [ours, _] = sites().await;
+    shards_give_what_is_missing(&ours).await;
+}
+
+pub async fn shards_give_what_is_missing(site: &Site) {
     let sql = "SELECT t.id FROM t FORCE INDEX (PRIMARY) STRAIGHT_JOIN u ON u.id = t.id \
                LIMIT 45 FOR UPDATE SKIP LOCKED";
     let mut all = Vec::new();
-    for (rows, locked) in turns(shared().port, &db, "REPEATABLE READ", sql).await {
+    for (rows, locked) in turns(site, "REPEATABLE READ", sql).await {
         assert_eq!(rows.len(), 45);
         all.extend(rows);
         all.sort_unstable();
@@ -70,7 +71,12 @@ async fn without_an_order_shards_give_what_is_missing() {
 
 #[tokio::test]
 async fn rows_are_named_by_keys_of_texts_and_dates() {
-    let (mut c, db) = database().await;
+    let [ours, _] = sites().await;
+    keys_of_texts_and_dates(&ours).await;
+}
+
+pub async fn keys_of_texts_and_dates(site: &Site) {
+    let (mut c, mut other) = site.pair().await;
     let make = "CREATE TABLE jobs (n INT, name VARCHAR(9) CHARSET latin1, raw BINARY(3), day DATE, \
                 PRIMARY KEY (n, name, raw, day)) SHARD BY HASH (n)";
     let rows = (1..=20).map(|n| format!("({n}, 'é,''{n}', x'00ff', '2020-01-{n}')"));
@@ -79,7 +85,6 @@ async fn rows_are_named_by_keys_of_texts_and_dates() {
         Vec::from_iter(rows).join(", ")
     );
     run(&mut c, &[make, &insert]).await;
-    let mut other = session(shared().port, &db).await;
     for sql in [
         "SELECT n FROM jobs ORDER BY n LIMIT 6 FOR UPDATE SKIP LOCKED",
         "DELETE FROM jobs ORDER BY n LIMIT 6 RETURNING n",
@@ -89,7 +94,10 @@ async fn rows_are_named_by_keys_of_texts_and_dates() {
             &["SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN"],
         )
         .await;
-        assert_eq!(c.query::<u32, _>(sql).await.unwrap(), [1, 2, 3, 4, 5, 6]);
+        match sql.strip_suffix(" RETURNING n").filter(|_| site.is_mysql) {
+            Some(delete) => run(&mut c, &[delete]).await,
+            None => assert_eq!(c.query::<u32, _>(sql).await.unwrap(), [1, 2, 3, 4, 5, 6]),
+        }
         let free = "SELECT n FROM jobs ORDER BY n FOR UPDATE SKIP LOCKED";
         let free: Vec<u32> = other.query(free).await.unwrap();
         assert_eq!(free, Vec::from_iter(7..=20), "{sql}");

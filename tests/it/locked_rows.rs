@@ -1,6 +1,6 @@
 //! Locking reads over several shards lock the rows that one server locks.
 
-use crate::cluster::{connect, database, error_of, plain, shared};
+use crate::cluster::{connect, connect_as, database, error_of, plain, shared};
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -37,17 +37,134 @@ pub async fn locked(c: &mut Conn) -> [Vec<u32>; 2] {
     out
 }
 
-/// Two sessions of the proxy and two of a plain server, with the same rows.
-pub async fn both() -> [(Conn, Conn); 2] {
-    let (mut ours, db) = database().await;
-    let mut theirs = connect(plain().shard_port).await;
-    run(&mut theirs, &[&format!("CREATE DATABASE {db}; USE {db}")]).await;
-    fill(&mut ours).await;
-    fill(&mut theirs).await;
-    [
-        (ours, session(shared().port, &db).await),
-        (theirs, session(plain().shard_port, &db).await),
-    ]
+/// A database at a proxy or at a plain server.
+#[derive(Clone)]
+pub struct Site {
+    pub port: u16,
+    /// User and password.
+    pub login: (&'static str, &'static str),
+    pub database: String,
+    pub is_mysql: bool,
+}
+
+impl Site {
+    pub async fn session(&self) -> Conn {
+        let (user, password) = self.login;
+        let mut c = connect_as(self.port, user, password).await;
+        run(&mut c, &[&format!("USE {}", self.database)]).await;
+        c
+    }
+
+    pub async fn pair(&self) -> (Conn, Conn) {
+        (self.session().await, self.session().await)
+    }
+
+    /// MySQL knows no RETURNING.
+    fn text(&self, sql: &str) -> String {
+        match self.is_mysql {
+            true => sql.replace(" RETURNING id", ""),
+            false => sql.to_string(),
+        }
+    }
+}
+
+/// The proxy and a plain server, with the same rows.
+pub async fn sites() -> [Site; 2] {
+    let (_, database) = database().await;
+    let create = format!("CREATE DATABASE {database}");
+    run(&mut connect(plain().shard_port).await, &[&create]).await;
+    let sites = [shared().port, plain().shard_port].map(|port| Site {
+        port,
+        login: ("root", ""),
+        database: database.clone(),
+        is_mysql: false,
+    });
+    for site in &sites {
+        fill(&mut site.session().await).await;
+    }
+    sites
+}
+
+/// Two sessions of each.
+async fn both() -> [(Conn, Conn); 2] {
+    let [ours, theirs] = sites().await;
+    [ours.pair().await, theirs.pair().await]
+}
+
+/// Sessions that find out what a statement locks.
+pub struct Probe {
+    site: Site,
+    pair: (Conn, Conn),
+    inserters: Vec<Conn>,
+}
+
+impl Probe {
+    pub async fn of_both(sites: &[Site; 2]) -> [Probe; 2] {
+        [Self::at(&sites[0]).await, Self::at(&sites[1]).await]
+    }
+
+    async fn at(site: &Site) -> Probe {
+        // MySQL waits for a second at least, so many wait at once.
+        let (count, seconds) = if site.is_mysql { (32, 1) } else { (1, 0) };
+        let mut inserters = Vec::new();
+        for _ in 0..count {
+            let mut c = site.session().await;
+            run(
+                &mut c,
+                &[&format!("SET innodb_lock_wait_timeout = {seconds}")],
+            )
+            .await;
+            inserters.push(c);
+        }
+        let (site, pair) = (site.clone(), site.pair().await);
+        Probe {
+            site,
+            pair,
+            inserters,
+        }
+    }
+
+    /// The answer of a statement, and the rows that it has locked.
+    pub async fn rows(&mut self, level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
+        effect(&mut self.pair, level, &self.site.text(sql)).await
+    }
+
+    /// The same for `t`, and which new rows near its ends must wait.
+    async fn rows_and_gaps(&mut self, level: &str, sql: &str) -> [Vec<u32>; 3] {
+        let (rows, [locked, _]) = begin(&mut self.pair, level, &self.site.text(sql)).await;
+        let ids = (1..130).chain(480..560).chain(1900..2020);
+        let ids = ids.filter(|id| id % 10 == 3 || id % 10 == 6);
+        let count = self.inserters.len();
+        let insert = |(n, c)| {
+            let own = Vec::from_iter(ids.clone().skip(n).step_by(count));
+            tokio::spawn(kept_out(c, own))
+        };
+        let mut waiting = Vec::new();
+        for task in Vec::from_iter(self.inserters.drain(..).enumerate().map(insert)) {
+            let (c, ids) = task.await.unwrap();
+            self.inserters.push(c);
+            waiting.extend(ids);
+        }
+        run(&mut self.pair.0, &["ROLLBACK"]).await;
+        [rows, locked, waiting]
+    }
+}
+
+/// Those of some new rows of `t` that must wait.
+async fn kept_out(mut c: Conn, ids: Vec<u32>) -> (Conn, Vec<u32>) {
+    let mut waiting = Vec::new();
+    for id in ids {
+        run(&mut c, &["BEGIN"]).await;
+        match c
+            .query_drop(format!("INSERT INTO t VALUES ({id}, {id}, 0)"))
+            .await
+        {
+            Err(mysql_async::Error::Server(e)) if e.code == 1205 => waiting.push(id),
+            inserted => inserted.unwrap(),
+        }
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+    (c, waiting)
 }
 
 /// The answer of a statement in a transaction that stays open, and what it has locked.
@@ -70,36 +187,13 @@ async fn effect(pair: &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [
     effect
 }
 
-/// The answer of a statement, the rows that it has locked, and which new rows near the ends of `t` must wait.
-async fn effect_on_gaps(pair: &mut (Conn, Conn), level: &str, sql: &str) -> [Vec<u32>; 3] {
-    let (rows, [locked, _]) = begin(pair, level, sql).await;
-    let (c, other) = pair;
-    let mut waiting = Vec::new();
-    run(other, &["SET innodb_lock_wait_timeout = 0"]).await;
-    for id in (1..130)
-        .chain(480..560)
-        .chain(1900..2020)
-        .filter(|id| id % 10 == 3 || id % 10 == 6)
-    {
-        run(other, &["BEGIN"]).await;
-        match other
-            .query_drop(format!("INSERT INTO t VALUES ({id}, {id}, 0)"))
-            .await
-        {
-            Err(mysql_async::Error::Server(e)) if e.code == 1205 => waiting.push(id),
-            inserted => inserted.unwrap(),
-        }
-        run(other, &["ROLLBACK"]).await;
-    }
-    run(c, &["ROLLBACK"]).await;
-    [rows, locked, waiting]
-}
-
 /// The same answer and the same locked rows, and no new row comes in that one server keeps out.
-async fn assert_locks_alike([ours, theirs]: &mut [(Conn, Conn); 2], sql: &str) {
+pub async fn assert_locks_alike([ours, theirs]: &mut [Probe; 2], sql: &str) {
     for level in ["READ COMMITTED", "REPEATABLE READ"] {
-        let [rows, locked, waiting] = effect_on_gaps(ours, level, sql).await;
-        let [expected, needed, kept_out] = effect_on_gaps(theirs, level, sql).await;
+        let ([rows, locked, waiting], [expected, needed, kept_out]) = tokio::join!(
+            ours.rows_and_gaps(level, sql),
+            theirs.rows_and_gaps(level, sql)
+        );
         assert_eq!((rows, locked), (expected, needed), "{level}: {sql}");
         // A shard's gaps are wider: it has fewer rows.
         let is_kept_out = kept_out.iter().all(|id| waiting.contains(id));
@@ -110,7 +204,10 @@ async fn assert_locks_alike([ours, theirs]: &mut [(Conn, Conn); 2], sql: &str) {
 
 #[tokio::test]
 async fn gaps_are_locked_without_the_rows_behind_them() {
-    let mut both = both().await;
+    gaps_alone(&mut Probe::of_both(&sites().await).await).await;
+}
+
+pub async fn gaps_alone(both: &mut [Probe; 2]) {
     for sql in [
         "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE",
         "SELECT id FROM t x ORDER BY x.id LIMIT 7 FOR UPDATE",
@@ -120,13 +217,16 @@ async fn gaps_are_locked_without_the_rows_behind_them() {
         "SELECT id FROM t ORDER BY v DESC LIMIT 2 FOR UPDATE",
         "SELECT id FROM t WHERE id > ? ORDER BY id LIMIT ?, 9 FOR UPDATE",
     ] {
-        assert_locks_alike(&mut both, sql).await;
+        assert_locks_alike(both, sql).await;
     }
 }
 
 #[tokio::test]
 async fn changes_and_copies_with_limit_lock_the_first_rows_of_all_shards() {
-    let mut both = both().await;
+    changes_and_copies(&mut Probe::of_both(&sites().await).await).await;
+}
+
+pub async fn changes_and_copies(both: &mut [Probe; 2]) {
     for sql in [
         "DELETE FROM t ORDER BY id LIMIT 1",
         "DELETE FROM t ORDER BY id DESC LIMIT 6 RETURNING id",
@@ -134,17 +234,17 @@ async fn changes_and_copies_with_limit_lock_the_first_rows_of_all_shards() {
         "UPDATE t SET done = 1 WHERE id > ? ORDER BY id LIMIT 12",
         "SELECT t.id FROM t LEFT JOIN u ON u.id = t.v ORDER BY t.id LIMIT 4 FOR UPDATE",
     ] {
-        assert_locks_alike(&mut both, sql).await;
+        assert_locks_alike(both, sql).await;
     }
-    let [ours, theirs] = &mut both;
+    let [ours, theirs] = both;
     for sql in [
         "DELETE FROM t LIMIT 7 RETURNING id",
         "DELETE FROM t WHERE v < 100 ORDER BY v LIMIT 3 RETURNING id",
         "DELETE FROM t WHERE done = 0 ORDER BY id LIMIT 4 RETURNING id",
     ] {
         let level = "READ COMMITTED";
-        let expected = effect(theirs, level, sql).await;
-        assert_eq!(effect(ours, level, sql).await, expected, "{sql}");
+        let expected = theirs.rows(level, sql).await;
+        assert_eq!(ours.rows(level, sql).await, expected, "{sql}");
     }
 }
 

@@ -41,6 +41,7 @@ mod isolation;
 mod job_queue;
 mod joining;
 mod key_values;
+mod locked_joins;
 mod locked_rows;
 mod locks;
 mod logins;

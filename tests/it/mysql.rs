@@ -3,6 +3,7 @@
 //! feature this is no test, so that nobody takes what was not run for a pass.
 
 mod dump;
+mod locks;
 mod recovery;
 
 use crate::cluster::{connect, connect_as};
@@ -195,6 +196,12 @@ async fn mysql_shards_copy_what_is_needed() {
     for seed in crate::random::seeds().take(3) {
         crate::reduction::random::compare(seed, ours().await, connect(servers[2].port).await).await;
     }
+    let theirs = connect(servers[2].port).await;
+    let mut pair = Pair::between(ours().await, theirs, "ahead")
+        .await
+        .in_any_order();
+    pair.corpus(&crate::reduction::sent_ahead::corpus()).await;
+    pair.check(500);
     let mut c = ours().await;
     c.query_drop("CREATE DATABASE sized; USE sized")
         .await

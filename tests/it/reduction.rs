@@ -2,6 +2,7 @@
 
 pub mod partial_results;
 pub mod random;
+pub mod sent_ahead;
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::configured::{Configured, servers_of, verifiers};
@@ -17,15 +18,18 @@ async fn shop(c: &mut Conn) {
     for sql in [
         "CREATE TABLE customer (id INT PRIMARY KEY, mail VARCHAR(20), boss INT, is_active BOOL, KEY (mail)) \
          SHARD BY HASH (id)",
-        "CREATE TABLE orders (id INT PRIMARY KEY, buyer INT, mail VARCHAR(20), total INT, KEY (buyer), \
-         KEY (mail)) SHARD BY HASH (id)",
+        "CREATE TABLE orders (id INT PRIMARY KEY, buyer INT, mail VARCHAR(20), total INT, at TIMESTAMP NULL, \
+         doc JSON, KEY (buyer), KEY (mail)) SHARD BY HASH (id)",
         &format!(
             "INSERT INTO customer VALUES {}",
             rows(|i| format!("({i}, 'm{i}', {}, 1)", i / 2))
         ),
         &format!(
             "INSERT INTO orders VALUES {}",
-            rows(|i| format!("({i}, {0}, 'M{0}', 5)", i + 1))
+            rows(|i| format!(
+                "({i}, {0}, 'M{0}', 5, NOW() - INTERVAL {i} HOUR, '[{i}]')",
+                i + 1
+            ))
         ),
         "ANALYZE TABLE customer, orders",
     ] {
@@ -34,7 +38,7 @@ async fn shop(c: &mut Conn) {
 }
 
 /// Statements with the number of rows that they give or change.
-const SMALL: [(&str, u64); 17] = [
+const SMALL: [(&str, u64); 28] = [
     (
         "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE c.mail = 'm7'",
         1,
@@ -92,6 +96,52 @@ const SMALL: [(&str, u64); 17] = [
     (
         "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE c.id BETWEEN 2 AND 1201",
         1200,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE at > NOW() - INTERVAL 1 DAY",
+        23,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 4",
+        3,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE DATE(at) > CURDATE() + INTERVAL 1 DAY",
+        0,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE o.id % 100 = 1 AND total + o.id > 6",
+        39,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE JSON_EXTRACT(doc, '$[0]') = 7",
+        1,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE c.boss = '7'",
+        2,
+    ),
+    (
+        "SELECT * FROM orders o LEFT JOIN customer c ON c.id = o.buyer WHERE at < NOW() ORDER BY at LIMIT 5",
+        5,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer ORDER BY o.id DESC LIMIT 20, 5",
+        5,
+    ),
+    (
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer AND c.boss > o.total * 20 \
+         ORDER BY o.id LIMIT 5 FOR UPDATE",
+        5,
+    ),
+    (
+        "UPDATE orders o JOIN customer c ON c.id = o.buyer SET c.is_active = 2 \
+         WHERE at > NOW() - INTERVAL 3 HOUR",
+        2,
+    ),
+    (
+        "DELETE FROM orders WHERE buyer IN (SELECT id FROM customer) ORDER BY id DESC LIMIT 2",
+        2,
     ),
     (
         "UPDATE orders o JOIN customer c ON c.id = o.buyer SET o.total = 6 WHERE c.mail = 'm7'",

@@ -4,15 +4,21 @@
 //! the rows that the statement may use, they give the engine's own answer, whatever the statement is. The
 //! tables go when it ends: dropped, or with their connection.
 
+pub(super) mod aggregates;
 pub(super) mod answer;
 mod constants;
+mod copying;
 pub(crate) mod definition;
 pub(super) mod fill;
-pub(super) mod first_locked;
+mod first_locked;
 mod in_order;
+mod leading;
+mod objection;
 pub(super) mod on_session;
+mod pass;
 mod reduce;
 pub(super) mod request;
+pub(super) mod rows;
 pub(super) mod scratch;
 pub(super) mod select;
 pub(super) mod source;
@@ -21,7 +27,6 @@ use self::answer::answer;
 use self::scratch::Scratch;
 use super::Run;
 use super::all_or_nothing::all_or_nothing;
-use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
 use errors::SessionError;
 use router::plan::gather::GatherRoute;
@@ -60,20 +65,10 @@ async fn copy_rows(
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<usize, Stop> {
-    let route = &*first_locked::narrowed(s, (route, None), run).await?;
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let work = fill::all(
-        worker,
-        client,
-        branches,
-        scratch,
-        (run.catalog, route, run.bound),
-        None,
-    );
-    let work = within(client.settings.time_limit(), work);
-    Ok(unless_ended(worker, &s.io, &client.info, work)
-        .await??
-        .bytes)
+    let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
+    let filled = within(limit, rows::copy(s, scratch, (route, None), run)).await;
+    // The time may be over in the middle of an answer that is not for the client.
+    Ok(filled.inspect_err(|_| s.io.rewind(mark))?.bytes)
 }
 
 /// Ends the copying at the session's limit of time: the server counts that of its own part alone.

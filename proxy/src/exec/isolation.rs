@@ -16,3 +16,9 @@ pub(super) fn isolation_level(s: &Session) -> Option<&str> {
     let next = next.and_then(|n| n.isolation.as_deref());
     next.or_else(|| s.client.settings.all.get(isolation_variable(s)))
 }
+
+/// True unless the session has asked for READ COMMITTED or READ UNCOMMITTED.
+pub(super) fn locks_gaps(s: &Session) -> bool {
+    let level = isolation_level(s);
+    !level.is_some_and(|level| level.to_ascii_uppercase().contains("COMMITTED"))
+}

@@ -3,7 +3,7 @@
 
 use super::gather::definition::columns_of;
 use super::gather::scratch::{Scratch, copying};
-use super::gather::{fill, within};
+use super::gather::{aggregates::aggregates, within};
 use super::merge::Merged;
 use super::request::Request;
 use super::{Run, write};
@@ -82,7 +82,7 @@ async fn filled(
         .filter(|_| route.copies.is_some());
     let session = (&*s.worker, &s.client, &mut s.branches);
     // Each shard warns of what one server would warn of once.
-    let filling = fill::aggregates(session, scratch, (run.catalog, route, run.bound), time);
+    let filling = aggregates(session, scratch, (run.catalog, route, run.bound), time);
     let is_too_much =
         |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
     match unless_ended(&s.worker, &s.io, &s.client.info, within(limit, filling)).await? {

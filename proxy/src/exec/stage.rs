@@ -17,10 +17,10 @@ mod writer;
 use self::changing::{Changing, Reported};
 use super::all_or_nothing::all_or_nothing;
 use super::gather::answer::answer_by;
-use super::gather::fill::{self, create_of, target_of};
+use super::gather::fill::{create_of, target_of};
 use super::gather::scratch::{Scratch, copying, quoted};
 use super::gather::source::Sources;
-use super::gather::{first_locked, request};
+use super::gather::{request, rows};
 use super::relay::{Part, RelayOptions, relay};
 use super::{Run, leased};
 use crate::session::diagnostics::{self, Diagnostics};
@@ -194,18 +194,10 @@ async fn stand_ins(
     run: Run<'_>,
 ) -> Result<(usize, Vec<Changing>), Stop> {
     let staged = &route.staged;
-    let copies = &*first_locked::narrowed(s, (&route.copies, Some(staged)), run).await?;
+    let copies = &route.copies;
+    let mut filled = rows::copy(s, scratch, (copies, Some(staged)), run).await?;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = async {
-        let filling = fill::all(
-            worker,
-            client,
-            branches,
-            scratch,
-            (run.catalog, copies, run.bound),
-            Some(staged),
-        );
-        let mut filled = filling.await?;
         for table in &staged.targets {
             let name = &table.name;
             if filled.targets.iter().any(|(n, _)| n == name) {
@@ -300,9 +292,7 @@ async fn answer(
 ) -> Result<(OkPacket, Diagnostics), Stop> {
     let request = request::on_copies(s, scratch, run).await?;
     let (_, login) = scratch.origin()?;
-    let conn = scratch.conn()?;
-    let (all, database) = (&s.client.settings.all, s.client.database.on_servers());
-    conn.plan_session(all, database);
+    let conn = scratch.conn_for(&s.client)?;
     if run.plan.traits.last_insert_id {
         conn.plan_last_insert_id(s.client.last.insert_id);
     }

@@ -18,6 +18,8 @@ pub struct Call {
     pub name: String,
     /// The built-in function; `None` if it is not known to be one.
     pub function: Option<functions::BuiltIn>,
+    /// It is a stored function, taken for one of a row.
+    pub is_stored: bool,
     /// It has arguments.
     pub has_arguments: bool,
     /// It has DISTINCT.
@@ -62,6 +64,7 @@ impl Call {
         Self {
             name: f.name.to_string(),
             function,
+            is_stored: false,
             has_arguments,
             is_distinct: distinct == Some(DuplicateTreatment::Distinct),
             is_windowed: f.over.is_some(),
@@ -75,6 +78,7 @@ impl Call {
         Self {
             name: "MATCH".to_string(),
             function: None,
+            is_stored: false,
             has_arguments: true,
             is_distinct: false,
             is_windowed: false,
@@ -85,8 +89,8 @@ impl Call {
 
     /// For a statement whose stored functions are known to look at their arguments alone.
     pub(crate) fn take_for_function_of_row(&mut self) {
-        if !self.is_full_text() {
-            self.function.get_or_insert(functions::BuiltIn::of_row());
+        if self.function.is_none() && !self.is_full_text() {
+            (self.function, self.is_stored) = (Some(functions::BuiltIn::of_row()), true);
         }
     }
 

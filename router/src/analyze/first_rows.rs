@@ -24,7 +24,17 @@ impl<'a> Analysis<'a> {
     /// The first rows of an instance, if no others matter. SQL_CALC_FOUND_ROWS is the caller's to look for.
     pub fn first_rows(&self, i: TableInstanceId) -> Option<FirstRows> {
         let block = &self.blocks[self.instances[i].block];
-        if !self.is_read_exactly() || !self.gives_each_row(block, i) {
+        self.limit_of(block, i)
+            .filter(|_| self.gives_each_row(block, i))
+    }
+
+    /// The LIMIT of a block whose rows are not put together, if its order is that of an instance.
+    pub(super) fn limit_of(&self, block: &Block<'a>, i: TableInstanceId) -> Option<FirstRows> {
+        let keeps_rows_apart = block.group_by.is_empty()
+            && block.having.is_empty()
+            && !block.is_distinct()
+            && !self.combines_rows(block);
+        if !self.is_read_exactly() || !keeps_rows_apart {
             return None;
         }
         let (order, limit, offset) = match block.query {
@@ -78,10 +88,6 @@ impl<'a> Analysis<'a> {
         }
         matches!(kept, FromItem::Instance(first) if *first == i)
             && self.restrictions(i).len() == block.conditions.len()
-            && block.group_by.is_empty()
-            && block.having.is_empty()
-            && !block.is_distinct()
-            && !self.combines_rows(block)
     }
 
     fn is_exists(&self, query: &Query<'_>) -> bool {

@@ -1,10 +1,12 @@
 //! Conditions that every row of a table which matters satisfies, and that a server may be asked to check in
 //! advance: nothing that the statement can notice gets lost by it.
 //!
-//! Only what cannot fail, cannot warn, and means the same apart from its statement is taken: comparisons of
-//! columns with values of their own kind. Leaving one out is always right.
+//! Comparisons of columns with values of their own kind cannot fail or warn, and mean the same everywhere.
+//! Other conditions on one row need the session's settings and clock, and count only if no shard warns of them
+//! or fails. Leaving one out is always right.
 
 mod kinds;
+mod of_row;
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{FromItem, Join, JoinKind, Meaning, Piece};
@@ -22,8 +24,11 @@ pub struct Restriction {
     pub tokens: TokenRange,
     /// Columns that it names: where, and which.
     pub columns: Vec<(TokenRange, String)>,
-    /// Values that must turn out to be of these kinds, or it is left out.
-    pub values: Vec<(Source, ComparedKind)>,
+    /// It is quiet and the same in every session if its values turn out to be of these kinds; `None` if it
+    /// never is.
+    pub values: Option<Vec<(Source, ComparedKind)>>,
+    /// Otherwise, a shard can compute it under the session's settings.
+    pub is_of_row: bool,
 }
 
 /// The conditions that a row of an instance must satisfy, with rows of others, to matter.
@@ -69,23 +74,26 @@ impl<'a> Analysis<'a> {
     fn restriction(&self, i: TableInstanceId, piece: &Piece<'_>) -> Option<Restriction> {
         let tokens = piece.tokens?;
         let alone = piece.queries.is_empty() && !piece.reads_variables && !piece.is_odd;
-        if !alone || piece.has_unresolved || piece.columns.is_empty() {
+        if !alone {
             return None;
         }
         let mut columns = Vec::new();
-        for column in &piece.columns {
+        for column in piece.columns.iter().filter(|c| !self.is_unit(c)) {
             if column.meaning != Meaning::Instance(i) {
                 return None;
             }
             columns.push((column.tokens?, column.name.last()?.value.clone()));
         }
-        let definition = &self.instances[i].table()?.definition;
-        let mut kinds = Kinds::new(definition, self.tokens);
-        kinds.predicate(piece.expr)?;
-        Some(Restriction {
+        let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
+        columns.sort_by_key(|(place, _)| place.start);
+        let mut kinds = Kinds::new(&table.definition, self.tokens);
+        let values = kinds.predicate(piece.expr).map(|()| kinds.values);
+        let is_of_row = self.is_of_row(piece, table);
+        (values.is_some() || is_of_row).then_some(Restriction {
             tokens,
             columns,
-            values: kinds.values,
+            values,
+            is_of_row,
         })
     }
 }

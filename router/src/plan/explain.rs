@@ -289,6 +289,9 @@ fn gathered(f: &Forward, route: &GatherRoute, catalog: &Catalog, out: &mut Lines
 
 fn fetched(route: &GatherRoute, copied: &Copied, fetch: &TableFetch) -> String {
     let mut what = copied.table.columns_text().to_string();
+    if !copied.partitions.is_empty() {
+        what += &format!(" of {}", copied.partitions);
+    }
     if let Some(filter) = &fetch.filter {
         what += &format!(" where {}", String::from_utf8_lossy(&filter.text).trim());
     }
@@ -297,6 +300,11 @@ fn fetched(route: &GatherRoute, copied: &Copied, fetch: &TableFetch) -> String {
     }
     if !copied.lock.is_empty() {
         what += &format!(" {}", String::from_utf8_lossy(&copied.lock));
+    }
+    let leading = route.leading.as_ref();
+    if let Some(leading) = leading.filter(|l| *l.table() == copied.table.name) {
+        let wanted = leading.wanted;
+        what += &format!("; the first ones that give {wanted} of the statement's rows");
     }
     for link in &fetch.links {
         let has_values = |t: &&Copied| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));

@@ -25,12 +25,34 @@ impl FilterText {
         }
     }
 
-    /// A restriction with the values of an execution; `None` if a shard may not be asked for it.
+    /// A restriction with the values of an execution, if it is quiet and the same in every session.
     pub(super) fn of(r: &Restriction, args: &Args<'_>) -> Option<Self> {
-        let mut out = Self::plain("");
-        out.put(r, args);
+        let out = Self::with_names(r.tokens, &r.columns, args);
         // It is sent as UTF-8, whatever the client speaks.
         (is_usable(r, args) && (args.utf8 || out.text.is_ascii())).then_some(out)
+    }
+
+    /// The same, if a shard can compute it under the session's settings.
+    pub(super) fn in_session(r: &Restriction, args: &Args<'_>) -> Option<Self> {
+        let out = Self::with_names(r.tokens, &r.columns, args);
+        let is_ascii = |n: &u16| match args.params.get(usize::from(*n)) {
+            Some(ParamRef::Bytes(text)) => text.is_ascii(),
+            Some(ParamRef::Opaque) | None => false,
+            Some(_) => true,
+        };
+        let is_same = args.utf8 || out.text.is_ascii() && out.params.iter().all(is_ascii);
+        (r.is_of_row && is_same).then_some(out)
+    }
+
+    /// A part of the statement as it is.
+    pub(super) fn part(tokens: TokenRange, args: &Args<'_>) -> Self {
+        Self::with_names(tokens, &[], args)
+    }
+
+    fn with_names(tokens: TokenRange, columns: &[(TokenRange, String)], args: &Args<'_>) -> Self {
+        let mut out = Self::plain("");
+        out.put(tokens, columns, args);
+        out
     }
 
     /// `column = value`, for a value that stands in the statement.
@@ -69,10 +91,10 @@ impl FilterText {
     }
 
     /// Appends a condition with the bare names of its columns: they are looked up in their table alone.
-    fn put(&mut self, r: &Restriction, args: &Args<'_>) {
-        let (from, to) = (r.tokens.start, r.tokens.end);
+    fn put(&mut self, tokens: TokenRange, columns: &[(TokenRange, String)], args: &Args<'_>) {
+        let (from, to) = (tokens.start, tokens.end);
         let mut at = from;
-        for (place, name) in &r.columns {
+        for (place, name) in columns {
             self.excerpt(TokenRange::new(at, place.start), args);
             self.text.push(b' ');
             self.text.extend_from_slice(quote_name(name).as_bytes());
@@ -99,9 +121,8 @@ impl FilterText {
 
 /// True if all its values are of the kinds that it compares with.
 fn is_usable(r: &Restriction, args: &Args<'_>) -> bool {
-    r.values
-        .iter()
-        .all(|(source, kind)| fits(*source, *kind, args))
+    let values = r.values.as_ref();
+    values.is_some_and(|all| all.iter().all(|(source, kind)| fits(*source, *kind, args)))
 }
 
 fn fits(source: Source, kind: ComparedKind, args: &Args<'_>) -> bool {

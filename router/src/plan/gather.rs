@@ -1,14 +1,20 @@
 //! Statements that only one server can answer as a whole: which tables are copied there, and what of them.
 
 pub mod as_bytes;
+pub mod estimate;
 pub mod fetch;
 pub mod first_locked;
 pub mod key_set;
+pub mod leading;
 mod locking;
 pub mod opened_once;
+mod partition_clause;
+mod route;
 pub mod schedule;
 pub mod searches;
 mod used;
+
+pub use route::{Copied, GatherRoute};
 
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -17,7 +23,6 @@ use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
 use crate::names::named;
-use crate::plan::forward::{RouteContext, Shards};
 use crate::plan::{Keyed, PlanContext, Read};
 use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
@@ -25,14 +30,12 @@ use crate::views::{self, Needed};
 use as_bytes::AsBytes;
 use catalog::{Placement, ShardId, Sharding, Table, TableName};
 use errors::ReadError;
-use fetch::{TableFetch, Uses};
+use fetch::Uses;
+use leading::Leading;
 use opened_once::opened_once;
-use schedule::TableRead;
 use searches::Searches;
-use sql::ident::{name_of, quote_name, quote_qualified};
-use sql::splice::excerpt;
+use sql::ident::name_of;
 use sql::{Lexed, Op, TokenKind, TokenRange};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use used::UsedNames;
 
@@ -50,6 +53,8 @@ pub struct Gather {
     pub place: Option<ShardId>,
     /// Its full-text searches.
     pub searches: Searches,
+    /// The table by whose rows a join with LIMIT is sorted.
+    pub(super) leading: Option<Leading>,
 }
 
 /// A table to be copied.
@@ -65,49 +70,14 @@ pub struct GatherTable {
     uses: Option<Uses>,
     /// The statement's locking clause, if it is for this table.
     lock: Option<TokenRange>,
+    /// The PARTITION clauses of its uses, which are all the same.
+    partitions: Vec<TokenRange>,
     /// It is a view: its definition tells no columns.
     pub is_view: bool,
     /// Shards compute columns while they are read, which the session's settings may change.
     pub has_computed_columns: bool,
     /// The statement reads its rows once, from first to last, and shows nothing of its keys.
     pub needs_no_key: bool,
-}
-
-/// A table with what is copied of it for one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Copied {
-    /// The table.
-    pub table: GatherTable,
-    /// Where its rows come from.
-    pub shards: Shards,
-    /// Which of them; none if the statement only has a word that is the table's name.
-    pub fetches: Vec<TableFetch>,
-    /// The locking clause that they are read with; empty for none.
-    pub lock: Vec<u8>,
-}
-
-impl Copied {
-    /// The rows of its copy whose partners in other tables are needed, as a table of FROM. Of the first rows
-    /// of each shard, those of all shards do.
-    pub fn with_partners(&self, column: &str) -> String {
-        let name = &self.table.name;
-        let table = quote_qualified(&name.database, &name.table);
-        match &self.fetches[..] {
-            [
-                TableFetch {
-                    first: Some(first),
-                    is_total: true,
-                    ..
-                },
-            ] => {
-                format!(
-                    "(SELECT {} FROM {table} {first}) AS first_rows",
-                    quote_name(column)
-                )
-            }
-            _ => table,
-        }
-    }
 }
 
 /// Where the rows are.
@@ -165,17 +135,6 @@ impl GatherTable {
     }
 }
 
-/// What is copied for one execution, and where to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GatherRoute {
-    /// Where the statement runs.
-    pub scratch: ShardId,
-    /// Each table.
-    pub tables: Vec<Copied>,
-    /// Conditions that the shards judge, and copies cannot.
-    pub searches: Searches,
-}
-
 impl PartialEq for GatherTable {
     fn eq(&self, o: &Self) -> bool {
         self.name == o.name && self.columns == o.columns && self.uses == o.uses
@@ -184,25 +143,12 @@ impl PartialEq for GatherTable {
 
 impl Eq for GatherTable {}
 
-impl GatherRoute {
-    /// All reads from shards, before any has made another smaller.
-    pub fn reads(&self) -> impl Iterator<Item = TableRead<'_>> {
-        let read = self.tables.iter().filter(|t| t.table.computed().is_none());
-        read.flat_map(|t| t.fetches.iter().map(move |fetch| TableRead::of(t, fetch)))
-    }
-
-    /// All shards that rows come from, and the one that they go to.
-    pub fn shards<C: FromIterator<ShardId>>(&self) -> C {
-        let sources = self.tables.iter().flat_map(|t| t.shards.iter());
-        let mut all: BTreeSet<ShardId> = sources.copied().collect();
-        all.insert(self.scratch);
-        all.into_iter().collect()
-    }
-}
-
 impl Gather {
     /// What is left to copy if some instances read no copies; `None` if that is no less.
     pub(super) fn without(&self, a: &Analysis<'_>, gone: &[TableInstanceId]) -> Option<Self> {
+        if self.selects_partitions() {
+            return None;
+        }
         let mut tables = Vec::new();
         for mut table in self.tables.iter().cloned() {
             let left = table.uses.as_mut()?.remove(a, gone);
@@ -215,65 +161,13 @@ impl Gather {
         }
         Some(Self {
             tables,
+            leading: None,
             ..self.clone()
         })
     }
 
-    /// The tables alone, to see what a query gives.
-    pub fn without_rows(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
-        let mut route = self.route(cx)?;
-        for copied in &mut route.tables {
-            copied.fetches.clear();
-        }
-        Ok(route)
-    }
-
-    /// Decides where rows come from with these values. The statement runs where most tables have rows.
-    pub fn route(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
-        let all: Shards = cx.catalog.shards.keys().copied().collect();
-        let any = all.first().copied().ok_or_else(super::no_shards)?;
-        let mut tables = Vec::new();
-        for table in &self.tables {
-            let mut shards = Shards::new();
-            match &table.rows {
-                Rows::Computed(_, shard) => shards.push(*shard),
-                Rows::Fixed(shard) => shards.push(*shard),
-                Rows::Anywhere => shards.push(any),
-                Rows::Keyed(keyed) => keyed.shards(&cx.args, &mut shards),
-            }
-            shards.sort_unstable();
-            shards.dedup();
-            if shards.is_empty() {
-                // No partition holds such a key; any shard of the table knows its columns.
-                let own = table.sharding().and_then(|s| s.shards().first());
-                shards.push(*own.unwrap_or(&any));
-            }
-            let args = &cx.args;
-            let fetches = table.uses.as_ref().map(|uses| uses.fetches(args));
-            let lock = table
-                .lock
-                .map(|at| excerpt(args.text, args.tokens, at).to_vec());
-            tables.push(Copied {
-                table: table.clone(),
-                shards,
-                fetches: fetches.unwrap_or_else(|| vec![TableFetch::default()]),
-                lock: lock.unwrap_or_default(),
-            });
-        }
-        let has_rows = |t: &&Copied, s: &ShardId| t.shards.contains(s);
-        let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
-        let scratch = all.iter().rev().max_by_key(|s| count(s)).copied();
-        let scratch = self.place.or(scratch).unwrap_or(any);
-        if !self.searches.can_be_sent(&cx.args) {
-            let (why, block) = (self.why.clone(), searches::NOT_SENT.to_string());
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
-        let searches = self.searches.clone();
-        Ok(GatherRoute {
-            scratch,
-            tables,
-            searches,
-        })
+    fn selects_partitions(&self) -> bool {
+        self.tables.iter().any(|t| !t.partitions.is_empty())
     }
 }
 
@@ -321,7 +215,9 @@ impl Read<'_> {
         }
         if let Some(a) = analysis.filter(|_| !traits.locking && !self.traits.writes_user_variables)
         {
-            for table in gather.tables.iter_mut().filter(|t| !t.has_computed_columns) {
+            let is_plain =
+                |t: &&mut GatherTable| !t.has_computed_columns && t.partitions.is_empty();
+            for table in gather.tables.iter_mut().filter(is_plain) {
                 table
                     .uses
                     .iter_mut()
@@ -414,12 +310,24 @@ impl Read<'_> {
         for t in &names.tables {
             self.compute(t, &mut tables);
         }
-        Ok(Gather {
+        let mut gather = Gather {
             tables,
             why,
             place: None,
             searches,
-        })
+            leading: None,
+        };
+        let Some(a) = analysis.filter(|a| a.is_understood) else {
+            return Ok(gather);
+        };
+        if let Err(block) = self.select_partitions(&mut gather, a) {
+            let (why, block) = (gather.why, block.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        if !ignores && gather.searches.is_empty() && !gather.selects_partitions() {
+            gather.leading = self.leading(a);
+        }
+        Ok(gather)
     }
 
     /// What of the statement would read past the copies, or leave something behind where they are.
@@ -482,10 +390,8 @@ impl Read<'_> {
             columns,
             is_view: t.is_view(),
             needs_no_key: false,
-            as_bytes: match has_computed_columns {
-                true => AsBytes::in_any_zone(t),
-                false => AsBytes::of(t),
-            },
+            as_bytes: AsBytes::in_any_zone(t),
+            partitions: Vec::new(),
             uses,
             lock: None,
             rows: match &t.placement {

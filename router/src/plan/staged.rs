@@ -16,7 +16,6 @@ use crate::analyze::instance::{Has, TableInstance};
 use crate::names::{Named, named};
 use crate::plan::forward::Together;
 use crate::plan::gather::GatherRoute;
-use crate::plan::gather::fetch::TableFetch;
 use crate::plan::gather::opened_once::reads_changed;
 use crate::plan::insert::columns_of_query;
 use crate::plan::{Access, Forward, Keyed, Plan, Read, Target};
@@ -97,12 +96,13 @@ impl StageRoute {
     /// The same with all rows of the tables that change: any of them may be in the way of another.
     pub fn with_whole_targets(&self) -> Self {
         let mut whole = self.clone();
+        whole.copies.leading = None;
         for copied in &mut whole.copies.tables {
             let mut targets = self.staged.targets.iter();
             let Some(table) = targets.find(|t| t.name == copied.table.name) else {
                 continue;
             };
-            copied.fetches = vec![TableFetch::default()];
+            copied.take_all_rows();
             if let Some(sharding) = table.sharding() {
                 copied.shards = sharding.shards().into();
             }

@@ -17,7 +17,7 @@ const TABLES: [(&str, &str, &str); 6] = [
     ("tf", "PRIMARY KEY (id)", "single"),
 ];
 /// Columns besides `id`, with their values.
-const COLUMNS: [(&str, &str, &[&str]); 8] = [
+const COLUMNS: [(&str, &str, &[&str]); 9] = [
     (
         "k",
         "BIGINT UNSIGNED NOT NULL",
@@ -45,13 +45,34 @@ const COLUMNS: [(&str, &str, &[&str]); 8] = [
         "DATE",
         &["NULL", "'2026-01-01'", "'2026-02-28'", "'1999-12-31'"],
     ),
+    (
+        "t",
+        "TIMESTAMP NULL",
+        &[
+            "NULL",
+            "'2026-01-01 00:30:00'",
+            "'2026-02-28 23:30:00'",
+            "'2001-01-01 12:00:00'",
+        ],
+    ),
     ("e", "ENUM('z','y','x')", &["NULL", "'x'", "'y'", "'z'"]),
 ];
 const ROWS: usize = 14;
+/// Conditions that need the session; `@` is their table.
+const COMPUTED: [&str; 8] = [
+    "@.t > NOW() - INTERVAL 20 YEAR",
+    "DATE(@.t) = '2026-01-01'",
+    "@.t < @.d + INTERVAL 1 HOUR",
+    "@.n + @.id > 8",
+    "@.m / 3 > 0.3333",
+    "CONCAT(@.s, @.n) LIKE 'a%1'",
+    "COALESCE(@.n, @.m, 0) < 2",
+    "@.n = '2'",
+];
 
 /// `T` is a table, `J` a kind of join, `P` and `Q` are columns that can be compared, `N` is a small number;
 /// `{x}` is a condition on x, and `{xy}` one between x and y.
-const READS: [&str; 30] = [
+const READS: [&str; 33] = [
     "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x}",
     "SELECT x.id, y.id FROM T x J T y ON {xy} AND {y} WHERE {x} AND {y}",
     "SELECT x.id, y.id FROM T x J T y ON {xy} AND {x}",
@@ -84,6 +105,9 @@ const READS: [&str; 30] = [
     "(SELECT id FROM T x WHERE {x} ORDER BY id LIMIT N) \
      UNION ALL (SELECT DISTINCT n FROM T ORDER BY n LIMIT N)",
     "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x} FOR UPDATE",
+    "SELECT x.id FROM T x J T y ON {xy} WHERE {y} ORDER BY x.Q DESC, x.id LIMIT N, N FOR UPDATE",
+    "SELECT y.id FROM T x J T y ON {xy} J T z ON {yz} WHERE {x} AND {y} ORDER BY y.id LIMIT N FOR UPDATE",
+    "SELECT x.id FROM T x WHERE NOT EXISTS (SELECT 1 FROM T y WHERE {xy}) ORDER BY x.id LIMIT N FOR UPDATE",
 ];
 const CHANGES: [&str; 6] = [
     "UPDATE ta x JOIN tb y ON {xy} SET x.m = 77 WHERE {y}",
@@ -114,7 +138,8 @@ fn condition(rng: &mut Rng, of: &str) -> String {
     }
     let (column, _, values) = rng.pick(&COLUMNS);
     let n = rng.below(ROWS);
-    match rng.below(7) {
+    match rng.below(9) {
+        7 | 8 => rng.pick(&COMPUTED).replace('@', of),
         0 => format!("{of}.id = {n}"),
         1 => format!("{of}.id > {n}"),
         2 => format!("{of}.id % 3 = 1"),
@@ -161,6 +186,10 @@ fn schema(rng: &mut Rng, database: &str) -> Vec<String> {
         let rows: Vec<String> = (1..=ROWS).map(row).collect();
         out.push(format!("INSERT INTO {table} VALUES {}", rows.join(", ")));
     }
+    out.push(format!(
+        "SET time_zone = '{}'",
+        rng.pick(&["+00:00", "-03:30", "+09:00"])
+    ));
     out
 }
 

@@ -27,9 +27,7 @@ pub(in crate::exec) async fn answer_by(
     let mut traits = run.plan.traits;
     (traits.session_values, traits.diagnostics) = (false, false);
     let (pool, login) = scratch.origin()?;
-    let conn = scratch.conn()?;
-    let (all, database) = (&s.client.settings.all, s.client.database.on_servers());
-    conn.plan_session(all, database);
+    let conn = scratch.conn_for(&s.client)?;
     if traits.last_insert_id {
         conn.plan_last_insert_id(s.client.last.insert_id);
     }

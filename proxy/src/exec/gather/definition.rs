@@ -1,7 +1,9 @@
 //! What a table looks like that is made from a query: a server makes it from tables without rows.
 
-use super::fill;
+use super::constants;
+use super::fill::{create_of, stand_ins};
 use super::scratch::Scratch;
+use super::source::Sources;
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Catalog, TableName};
@@ -34,15 +36,13 @@ pub(crate) async fn of_query(
     let mut scratch = Scratch::open(s, route.scratch, Traits::default()).await?;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = async {
-        fill::all(
-            worker,
-            client,
-            branches,
-            &mut scratch,
-            (catalog, &route, None),
-            None,
-        )
-        .await?;
+        let mut sources = Sources::new(worker, client, branches, (0, false));
+        constants::check(&mut sources, catalog, &route).await?;
+        stand_ins(&mut sources, &mut scratch, &route, None).await?;
+        sources.close().await?;
+        scratch
+            .compute_views(worker, client, (catalog, &route))
+            .await?;
         let database = client.database.on_servers();
         let ctx = client.plan_context(worker, catalog);
         let once = scratch.opened_once(worker, (ctx, query), None).await?;
@@ -59,7 +59,7 @@ pub(crate) async fn of_query(
         conn.plan_session(&client.settings.all, database);
         let columns = columns_of(conn, read).await?.map_err(Stop::Server)?;
         scratch.create(name, &[], &create).await?;
-        let create = fill::create_of(scratch.conn()?, name).await?;
+        let create = create_of(scratch.conn()?, name).await?;
         let definition = create.find('(').map_or("", |at| &create[at..]);
         let names: Vec<String> = columns.iter().map(|c| quote_name(&c.name)).collect();
         Ok((definition.to_string(), names.join(", ")))

@@ -1,23 +1,18 @@
 //! Copies rows of every table into its stand-in.
 
 use super::in_order::InOrder;
-use super::reduce;
+use super::objection::is_about_values;
 use super::scratch::{Scratch, quoted};
 use super::select::{Selected, start};
 use super::source::Sources;
 use crate::exec::bound::Bound;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::session::Stop;
-use crate::session::branches::Branches;
-use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::Catalog;
 use catalog::TableName;
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
-use router::plan::gather::schedule::{FetchStep, Schedule};
 use router::plan::gather::{Copied, GatherRoute, GatherTable};
-use router::plan::merge::PartialRoute;
 use router::plan::staged::{Staged, StagedEffect};
 use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetShadow, TargetUse, target};
@@ -29,15 +24,15 @@ use std::time::Duration;
 const UNKNOWN_COLUMN: u16 = 1054;
 
 /// How much may be copied, and how much was.
-struct Budget {
+pub(super) struct Budget {
     bytes_max: usize,
     rows_max: u64,
-    bytes: usize,
+    pub bytes: usize,
     rows: u64,
 }
 
 impl Budget {
-    fn new(worker: &Worker) -> Self {
+    pub(super) fn new(worker: &Worker) -> Self {
         let config = &worker.shared.pool;
         Self {
             bytes_max: config.gather_bytes_max,
@@ -80,112 +75,8 @@ pub(in crate::exec) struct Filled {
     pub targets: Vec<(TableName, TargetShadow)>,
 }
 
-/// Makes and fills the stand-ins of all tables. Where the statement changes some, the rows are locked as one
-/// server would lock them.
-pub(in crate::exec) async fn all(
-    worker: &Worker,
-    client: &ClientState,
-    branches: &mut Branches,
-    scratch: &mut Scratch,
-    statement: (&Catalog, &GatherRoute, Option<&Bound<'_>>),
-    staged: Option<&Staged>,
-) -> Result<Filled, Stop> {
-    let work = tables(worker, client, branches, scratch, statement, staged);
-    in_time(worker, work).await
-}
-
-async fn tables(
-    worker: &Worker,
-    client: &ClientState,
-    branches: &mut Branches,
-    scratch: &mut Scratch,
-    (catalog, route, bound): (&Catalog, &GatherRoute, Option<&Bound<'_>>),
-    staged: Option<&Staged>,
-) -> Result<Filled, Stop> {
-    let mut sources = Sources::new(worker, client, branches, reads_of(route));
-    if staged.is_some() {
-        // What the shards need for changes, they need before the transaction uses the tables.
-        sources = sources.writing();
-    }
-    let (mut budget, statement) = (Budget::new(worker), (catalog, route, bound));
-    let targets = copies(
-        client,
-        (&mut sources, &mut budget),
-        scratch,
-        statement,
-        staged,
-    )
-    .await?;
-    sources.close().await?;
-    for table in route.tables.iter().map(|t| &t.table) {
-        if let Some(query) = table.computed() {
-            scratch
-                .compute(worker, client, (catalog, &table.name), query)
-                .await?;
-        }
-    }
-    let bytes = budget.bytes;
-    Ok(Filled { bytes, targets })
-}
-
-/// How many reads there are, and whether one has conditions.
-fn reads_of(route: &GatherRoute) -> (usize, bool) {
-    let fetches = || route.tables.iter().flat_map(|t| &t.fetches);
-    let filtered = fetches().any(|f| f.filter.is_some() || !f.links.is_empty());
-    (fetches().count(), filtered)
-}
-
-/// Makes all stand-ins, and fills those whose rows come from shards.
-async fn copies(
-    client: &ClientState,
-    (sources, budget): (&mut Sources<'_>, &mut Budget),
-    scratch: &mut Scratch,
-    (catalog, route, bound): (&Catalog, &GatherRoute, Option<&Bound<'_>>),
-    staged: Option<&Staged>,
-) -> Result<Vec<(TableName, TargetShadow)>, Stop> {
-    let worker = sources.worker;
-    scratch.searches = route.searches.clone();
-    super::constants::check(sources, catalog, route).await?;
-    let targets = stand_ins(sources, scratch, route, staged).await?;
-    let mut schedule = Schedule::new(route);
-    while let Some(step) = schedule.step() {
-        let read = match &step {
-            FetchStep::Keys(source, link) => {
-                let keys = reduce::keys((worker, client), scratch, source, link);
-                schedule.note_keys(link, keys.await?.as_ref());
-                continue;
-            }
-            FetchStep::Estimate(read) | FetchStep::Copy(read) => read,
-        };
-        let name = &read.copied.table.name;
-        sources.compute(read.copied.table.has_computed_columns);
-        let (columns, order) = scratch.columns_of(name);
-        // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
-        let with_lock =
-            |select: Vec<u8>| [&select[..], b" ", lock_of(read.copied, staged)].concat();
-        let select = with_lock(read.select(columns, &order));
-        let own = read.selects_of_locked(columns, &order);
-        let own = Vec::from_iter(own.map(|(shard, select)| (shard, with_lock(select))));
-        let query = Selected {
-            shards: &read.shards,
-            select: &select,
-            own: &own,
-            params: read.params(),
-            order: &order,
-            time: None,
-        };
-        if let FetchStep::Estimate(_) = step {
-            schedule.note_estimate(reduce::estimate(sources, (query, bound)).await?);
-        } else {
-            let batch = Batch::new(name, columns);
-            from_shards(sources, scratch, batch, (query, bound), budget).await?;
-        }
-    }
-    Ok(targets)
-}
-
 /// Makes them all, without rows; returns those of tables that the statement may change.
-async fn stand_ins(
+pub(super) async fn stand_ins(
     sources: &mut Sources<'_>,
     scratch: &mut Scratch,
     route: &GatherRoute,
@@ -198,6 +89,10 @@ async fn stand_ins(
         // How many digits a view's quotient has is a setting.
         sources.compute(table.is_view);
         let conn = sources.conn(*first).await?;
+        if !copied.partitions.is_empty() {
+            // A name that no partition has is an error also where no rows are needed.
+            conn.check_partitions(&copied.on_shards()).await?;
+        }
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
             let target = target_of((&create_of(conn, name).await?, flavor), name, staged)?;
             scratch
@@ -281,51 +176,9 @@ async fn shadow_of(
     ))
 }
 
-/// Fills the tables of aggregates with what shards select under the session's settings, and makes the copies
-/// that are needed besides, from one read view. Gives the bytes; `None` if shards warn.
-pub(in crate::exec) async fn aggregates(
-    (worker, client, branches): (&Worker, &ClientState, &mut Branches),
-    scratch: &mut Scratch,
-    (catalog, route, bound): (&Catalog, &PartialRoute, Option<&Bound<'_>>),
-    time: Option<&str>,
-) -> Result<Option<usize>, Stop> {
-    let mut budget = Budget::new(worker);
-    let reads = route.parts.len() + route.copies.as_ref().map_or(0, |c| reads_of(c).0);
-    let sources = Sources::new(worker, client, branches, (reads, true));
-    let mut sources = match route.copies {
-        Some(_) => sources.naming_tables(),
-        None => sources.for_client_text(),
-    };
-    let work = async {
-        sources.compute(route.copies.is_some());
-        for part in &route.parts {
-            let query = Selected {
-                order: &[],
-                shards: &part.shards,
-                select: &part.select,
-                own: &[],
-                params: &part.params,
-                time,
-            };
-            let batch = Batch::new(&part.table, &part.columns);
-            if from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await? > 0 {
-                return Ok(false);
-            }
-        }
-        if let Some(rest) = &route.copies {
-            let reading = (&mut sources, &mut budget);
-            copies(client, reading, scratch, (catalog, rest, bound), None).await?;
-        }
-        Ok(true)
-    };
-    let is_quiet = in_time(worker, work).await?;
-    sources.close().await?;
-    Ok(is_quiet.then_some(budget.bytes))
-}
-
 /// Copies what shards select: all work at once, and their rows are taken as they come. Gives the number of
 /// warnings.
-async fn from_shards(
+pub(super) async fn from_shards(
     sources: &mut Sources<'_>,
     scratch: &mut Scratch,
     batch: Batch,
@@ -356,6 +209,17 @@ async fn from_shards(
         // A transaction goes on after an error of a statement: no answer may stay due on its connections.
         for n in 0..streams.len() {
             streams.drain(n, sources).await?;
+        }
+        // Copying may begin again after some errors, but not where another shard has had a deadlock.
+        let mut errors = (0..streams.len()).filter_map(|n| match streams.get(n).1.end() {
+            Some(StreamEnd::Err(err)) => Some(Stop::Server(err.clone())),
+            _ => None,
+        });
+        let is_own = |stop: &Stop| !matches!(stop, Stop::Server(_)) || is_about_values(stop);
+        if copied.as_ref().is_err_and(is_own)
+            && let Some(graver) = errors.find(|e| !is_about_values(e))
+        {
+            return Err(graver);
         }
     }
     copied?;

@@ -1,10 +1,9 @@
 //! A gather on the session's own connection, where its temporary tables or its named locks are.
 
 use super::answer::answer;
-use super::fill;
+use super::rows;
 use super::scratch::{Scratch, keep_out_of_the_log};
 use crate::exec::Run;
-use crate::session::waiting::unless_ended;
 use crate::session::{Done, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
 use router::plan::gather::GatherRoute;
@@ -45,17 +44,8 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
     // Until it is back, the session has lost what it has there.
     let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
     let mut scratch = Scratch::of_session(s, branch)?;
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let filling = fill::all(
-        worker,
-        client,
-        branches,
-        &mut scratch,
-        (run.catalog, route, run.bound),
-        None,
-    );
-    // Who ends it in the middle ends the connection with it.
-    let filled = unless_ended(worker, &s.io, &client.info, filling).await?;
+    // Who ends it in the middle of an answer ends the connection with it.
+    let filled = rows::copy(s, &mut scratch, (route, None), run).await;
     let done = match filled {
         Ok(_) => answer(s, &mut scratch, run).await,
         Err(stop) => Err(stop),

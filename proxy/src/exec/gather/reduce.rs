@@ -11,15 +11,13 @@ use crate::worker::Worker;
 use router::analyze::link::Link;
 use router::args::ParamRef;
 use router::plan::gather::Copied;
+use router::plan::gather::estimate::Estimate;
 use router::plan::gather::key_set::KeySet;
 use router::plan::gather::schedule::KEY_SET_BYTES_MAX;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
 use sql::ident::quote_name;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
-
-/// One of so many rows is taken to satisfy a condition that no index answers, as by MySQL's own planner.
-const UNINDEXED_ONE_OF: u64 = 10;
 
 /// The values that the copy of a table has in the column of a link; `None` if they are too many.
 pub(super) async fn keys(
@@ -67,23 +65,24 @@ pub(super) async fn keys(
 pub(super) async fn estimate(
     sources: &mut Sources<'_>,
     (query, bound): (Selected<'_>, Option<&Bound<'_>>),
-) -> Result<u64, Stop> {
+) -> Result<Estimate, Stop> {
     let explain = [b"EXPLAIN FORMAT=TRADITIONAL ", query.select].concat();
     let shards = query.shards;
-    let mut largest = 0;
+    let mut largest = Estimate::default();
     for shard in shards.iter().step_by(shards.len().saturating_sub(1).max(1)) {
         let conn = sources.conn(*shard).await?;
         let mut rows = start(conn, &explain, (query.params, bound)).await?;
         while rows.next(conn).await? {
-            largest = largest.max(expected(&rows));
+            largest = std::cmp::max_by_key(largest, expected(&rows), |e| e.rows());
         }
         check_end(&rows)?;
     }
-    Ok(largest.saturating_mul(shards.len() as u64))
+    largest.read = largest.read.saturating_mul(shards.len() as u64);
+    Ok(largest)
 }
 
-/// The rows that the current line of an EXPLAIN expects.
-fn expected(plan: &RowStream) -> u64 {
+/// What the current line of an EXPLAIN expects.
+fn expected(plan: &RowStream) -> Estimate {
     let (columns, format) = (plan.columns(), RowFormat::Binary);
     let cell = |name: &str| {
         let n = columns.iter().position(|c| c.name == name)?;
@@ -95,13 +94,15 @@ fn expected(plan: &RowStream) -> u64 {
         _ => "",
     };
     // A number on MySQL, a text on MariaDB; NULL where no row can be.
-    let rows = match cell("rows") {
+    let read = match cell("rows") {
         Some(ParamRef::Int(n)) => u64::try_from(n).unwrap_or(0),
         _ => text("rows").parse().unwrap_or(0),
     };
-    match matches!(text("type"), "ALL" | "index") && text("Extra").contains("Using where") {
-        true => rows / UNINDEXED_ONE_OF,
-        false => rows,
+    Estimate {
+        read,
+        scans: matches!(text("type"), "ALL" | "index"),
+        filters: text("Extra").contains("Using where"),
+        sorts: text("Extra").contains("Using filesort"),
     }
 }
 

@@ -15,7 +15,8 @@ pub(in crate::exec) async fn on_copies(
     scratch: &mut Scratch,
     run: Run<'_>,
 ) -> Result<Request, Stop> {
-    let request = match scratch.searches.taken_out(run.text, &run.lexed.tokens) {
+    let (searches, partitions) = (&scratch.searches, &scratch.partitions);
+    let request = match searches.taken_out(partitions, run.text, &run.lexed.tokens) {
         None => leased::request(s, run),
         Some(text) => {
             let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());

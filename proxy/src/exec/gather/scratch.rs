@@ -7,14 +7,14 @@ use crate::worker::Worker;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
-use router::plan::gather::GatherTable;
 use router::plan::gather::opened_once::{copy_name, opened_once};
 use router::plan::gather::searches::Searches;
+use router::plan::gather::{GatherRoute, GatherTable};
 use router::{Refusal, Traits};
 use schema::shadow::Shadow;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
 use sql::ident::{quote_name, quote_qualified};
-use sql::{Flavor, LexMode, Lexed};
+use sql::{Flavor, LexMode, Lexed, TokenRange};
 use std::rc::Rc;
 
 /// Settings under which rows are copied: what is stored is taken as it is (zero dates, the 31st of
@@ -81,6 +81,10 @@ pub(in crate::exec) struct Scratch {
     closed: bool,
     /// Conditions of the statement that the shards have judged for the copies.
     pub(super) searches: Searches,
+    /// Its PARTITION clauses, by which they have selected the rows.
+    pub(super) partitions: Vec<TokenRange>,
+    /// NOW() of the conditions that they have judged.
+    pub(super) time: Option<String>,
 }
 
 /// A temporary table.
@@ -123,6 +127,8 @@ impl Scratch {
             tables: Vec::new(),
             closed: false,
             searches: Searches::default(),
+            partitions: Vec::new(),
+            time: None,
         };
         let database = s.client.database.on_servers();
         let conn = scratch.conn()?;
@@ -147,6 +153,20 @@ impl Scratch {
             Owner::Session(branch) => branch.conn(),
             Owner::GivenBack => Err(AvailabilityError::Disconnected.into()),
         }
+    }
+
+    /// The connection, for a text of the client: with its settings, and the time that the shards had.
+    pub(in crate::exec) fn conn_for(
+        &mut self,
+        client: &ClientState,
+    ) -> Result<&mut ServerConn, ShardError> {
+        let time = self.time.clone();
+        let conn = self.conn()?;
+        conn.plan_session(&client.settings.all, client.database.on_servers());
+        if let Some(time) = time {
+            conn.plan_clock(&time);
+        }
+        Ok(conn)
     }
 
     /// The pool that it comes from, and who is logged in there.
@@ -257,9 +277,25 @@ impl Scratch {
         Ok(())
     }
 
+    /// Fills the stand-ins of all views that are computed from the copies.
+    pub(super) async fn compute_views(
+        &mut self,
+        worker: &Worker,
+        client: &ClientState,
+        (catalog, route): (&Catalog, &GatherRoute),
+    ) -> Result<(), Stop> {
+        for table in route.tables.iter().map(|t| &t.table) {
+            if let Some(query) = table.computed() {
+                self.compute(worker, client, (catalog, &table.name), query)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Fills the stand-in of a view by its query, which reads the copies that are there. It runs as
     /// the client's statement would, but values that a strict mode refuses to store are taken as they are.
-    pub(super) async fn compute(
+    async fn compute(
         &mut self,
         worker: &Worker,
         client: &ClientState,
@@ -287,8 +323,12 @@ impl Scratch {
             // The query is the view's text, not the client's.
             settings.set_names(copying.client_charset(), None);
         }
+        let time = self.time.clone();
         let conn = self.conn()?;
         conn.plan_session(&Rc::new(settings), client.database.on_servers());
+        if let Some(time) = time {
+            conn.plan_clock(&time);
+        }
         let insert = format!(
             "INSERT INTO {} {}",
             quoted(name),
@@ -316,6 +356,14 @@ impl Scratch {
         }
     }
 
+    /// Drops the tables, if there are any, so that they can be made anew.
+    pub(super) async fn clear(&mut self, worker: &Worker) -> Result<(), ShardError> {
+        match self.tables.is_empty() {
+            true => Ok(()),
+            false => self.drop_tables(worker).await,
+        }
+    }
+
     async fn drop_tables(&mut self, worker: &Worker) -> Result<(), ShardError> {
         let names: Vec<String> = self.tables.iter().map(|t| quoted(&t.name)).collect();
         let settings = copying(worker);
@@ -327,7 +375,9 @@ impl Scratch {
         conn.plan_session(&settings, None);
         // What was prepared on them means nothing on the real ones.
         conn.forget_prepared();
-        conn.drop_temporary_tables(&names).await
+        conn.drop_temporary_tables(&names).await?;
+        self.tables.clear();
+        Ok(())
     }
 }
 

@@ -31,6 +31,8 @@ pub(in crate::exec) struct Sources<'s> {
     writes: bool,
     /// Names without a database mean the session's.
     names_tables: bool,
+    /// The variable of the isolation level, for reads beside the session's transaction.
+    beside: Option<&'static str>,
 }
 
 /// The settings of a session for values that are UTF-8.
@@ -74,7 +76,27 @@ impl<'s> Sources<'s> {
             variables: false,
             writes: false,
             names_tables: false,
+            beside: None,
         }
+    }
+
+    /// Rows are read on other connections than the session's, whose snapshot they would fix, and with what
+    /// its transaction has changed. `isolation` is the variable for that.
+    pub(super) fn beside_transaction(mut self, isolation: &'static str) -> Self {
+        (self.of_session, self.one_view, self.beside) = (false, false, Some(isolation));
+        let mut settings = (*self.settings).clone();
+        settings.set("autocommit", "DEFAULT");
+        self.settings = self.interned(settings);
+        self
+    }
+
+    fn interned(&self, mut settings: Settings) -> Rc<Settings> {
+        if let Some(isolation) = self.beside {
+            settings.set(isolation, "'READ-UNCOMMITTED'");
+            // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
+            settings.set("lock_wait_timeout", "1");
+        }
+        self.worker.intern(settings)
     }
 
     /// The connections are for changes.
@@ -118,8 +140,23 @@ impl<'s> Sources<'s> {
             settings.set("sql_select_limit", "DEFAULT");
             // Another value would end the read view.
             settings.restore("autocommit", &self.settings);
-            self.worker.intern(settings)
+            self.interned(settings)
         });
+    }
+
+    /// What is asked for next has conditions that need the session's settings, the collation of its texts
+    /// too. It is in UTF-8, as its answer is.
+    pub(super) fn compute_conditions(&mut self) {
+        let mut settings = (*self.client.settings.plain).clone();
+        if settings.client_charset() != "utf8mb4" || settings.get("character_set_results").is_some()
+        {
+            settings.set("character_set_client", "utf8mb4");
+            settings.set("character_set_results", "utf8mb4");
+        }
+        for own in ["autocommit", "sql_select_limit", "max_sort_length"] {
+            settings.restore(own, &self.settings);
+        }
+        self.computing = Some(self.interned(settings));
     }
 
     /// The connections are those of the session's transaction.
@@ -207,6 +244,15 @@ impl<'s> Sources<'s> {
         conn.confirm().await?;
         self.leases.push((shard, lease));
         Ok(())
+    }
+
+    /// The same where a read may have failed: a connection with an answer due is closed.
+    pub(super) async fn abandon(&mut self) {
+        let is_clean = |lease: &mut Lease| lease.conn().is_ok_and(|conn| !conn.dirty);
+        self.leases.retain_mut(|(_, lease)| is_clean(lease));
+        if self.close().await.is_err() {
+            self.leases.clear();
+        }
     }
 
     /// All rows are read: read views end, connections go back.

@@ -16,7 +16,7 @@ use super::look::{self, COMMITTED, UNCOMMITTED, look};
 use super::request::request;
 use super::rows::Taken;
 use crate::exec::Run;
-use crate::exec::isolation::isolation_level;
+use crate::exec::isolation::locks_gaps;
 use crate::exec::request::Request;
 use crate::session::{Session, Stop};
 use router::plan::merge::{FirstLocked, MergeRoute};
@@ -148,10 +148,4 @@ pub(super) async fn ends_in_tie(
 /// True if locks outlive the statement that a shard is sent.
 pub(super) fn keeps_locks(s: &Session) -> bool {
     s.branches.in_transaction() || !s.client.settings.autocommit
-}
-
-/// True unless the session has asked for READ COMMITTED or READ UNCOMMITTED.
-fn locks_gaps(s: &Session) -> bool {
-    let level = isolation_level(s);
-    !level.is_some_and(|level| level.to_ascii_uppercase().contains("COMMITTED"))
 }

@@ -99,6 +99,10 @@ async fn merged(
             unless_ended(&s.worker, &s.io, &s.client.info, drained).await??;
         }
     }
+    if done.is_ok() && streams.warnings() > 0 && !run.plan.traits.skips_locked {
+        // A shard that is asked for fewer rows would not come to those that it warns of.
+        return Err(End::Ambiguous);
+    }
     done.map(|_| taken)
 }
 

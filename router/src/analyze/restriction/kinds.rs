@@ -69,10 +69,7 @@ impl<'s> Kinds<'s> {
             },
             Expr::IsNull(e) | Expr::IsNotNull(e) => {
                 let column = self.column(e)?;
-                // In some places of a condition it finds the last id, or the date 0000-00-00.
-                let finds_more =
-                    column.auto_increment || kind(column)? == Moment && !column.nullable;
-                (!finds_more).then_some(())
+                (kind(column).is_some() && !is_null_finds_more(column)).then_some(())
             }
             Expr::IsTrue(e) | Expr::IsNotTrue(e) | Expr::IsFalse(e) | Expr::IsNotFalse(e) => {
                 self.flag(e)
@@ -229,6 +226,12 @@ impl<'s> Kinds<'s> {
         };
         self.definition.column(&name.value)
     }
+}
+
+/// In some places of a condition IS NULL finds the last id, or the date 0000-00-00.
+pub(super) fn is_null_finds_more(column: &Column) -> bool {
+    let is_date = matches!(column.base_type(), "date" | "datetime" | "timestamp");
+    column.auto_increment || is_date && !column.nullable
 }
 
 /// What a column's values are. A TIMESTAMP depends on the time zone, others convert what they are

@@ -37,8 +37,12 @@ fn catalog() -> Catalog {
     c
 }
 
-/// The restrictions of each instance, in the order of the text.
+/// The quiet restrictions of each instance, in the order of the text.
 fn restrictions(sql: &str) -> Vec<Vec<String>> {
+    restrictions_that(sql, |r| r.values.is_some())
+}
+
+fn restrictions_that(sql: &str, fits: fn(&super::Restriction) -> bool) -> Vec<Vec<String>> {
     let (mode, flavor) = (LexMode::default(), Flavor::default());
     let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let parsed = sql::parse::parse(sql.as_bytes(), &l.tokens, mode).unwrap();
@@ -53,7 +57,13 @@ fn restrictions(sql: &str) -> Vec<Vec<String>> {
     let a = Analysis::of(ctx, sql.as_bytes(), &l.tokens, &parsed);
     let text = |r: &super::Restriction| sql[r.tokens.bytes(&l.tokens)].to_string();
     (0..a.instances.len())
-        .map(|i| a.restrictions(i).iter().map(text).collect())
+        .map(|i| {
+            a.restrictions(i)
+                .iter()
+                .filter(|r| fits(r))
+                .map(text)
+                .collect()
+        })
         .collect()
 }
 
@@ -99,6 +109,38 @@ fn conditions_of_one_table_with_values_of_their_kind() {
     ] {
         let found = restrictions(&format!("select * from a where {left_out}"));
         assert!(found[0].is_empty(), "{left_out}: {found:?}");
+    }
+}
+
+#[test]
+fn conditions_of_one_row_under_the_settings_of_the_session() {
+    let of = |condition| {
+        restrictions_that(&format!("select * from a where {condition}"), |r| {
+            r.is_of_row
+        })
+    };
+    for taken in [
+        "sa > now() - interval 1 day",
+        "timestampdiff(day, sa, current_timestamp) < 7",
+        "na / id = 5",
+        "json_extract(ta, '$.a') = 1",
+        "ta regexp 'x'",
+    ] {
+        assert_eq!(of(taken)[0], [taken]);
+    }
+    for left_out in [
+        "now() > 0",
+        "sa > sysdate()",
+        "na + @x = 5",
+        "na + 1 = 5 or id is null",
+        "isnull(da)",
+        "na = default(na)",
+        "ta = database()",
+        "sleep(na)",
+        "f(na)",
+        "na + 1 = 5 or match (ta) against ('x' in boolean mode)",
+    ] {
+        assert!(of(left_out)[0].is_empty(), "{left_out}");
     }
 }
 

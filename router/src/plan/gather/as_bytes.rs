@@ -41,6 +41,14 @@ impl AsBytes {
         }
     }
 
+    /// The same for a connection whose time zone is UTC.
+    pub(super) fn in_utc(&self) -> Self {
+        Self {
+            texts: self.texts.clone(),
+            moments: Vec::new(),
+        }
+    }
+
     /// The select list that reads columns to be copied; `prefix` is an alias with its dot, or empty.
     pub fn select_list(&self, prefix: &str, columns: &[String]) -> String {
         let item = |column: &String| {

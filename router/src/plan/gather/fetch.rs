@@ -8,7 +8,7 @@ use crate::analyze::link::Link;
 use crate::analyze::restriction::Restriction;
 use crate::args::Args;
 use crate::plan::filter::FilterText;
-use catalog::{ShardId, Table, TableName};
+use catalog::{Table, TableName};
 use sql::ident::{quote_name, quote_qualified};
 
 /// Uses of one table whose conditions are put together.
@@ -42,8 +42,12 @@ pub struct TableFetch {
     pub first: Option<String>,
     /// No rows tie in that order: the first ones of the copy are those that the statement uses.
     pub is_total: bool,
-    /// Once the first rows of all shards are locked: the condition on the primary key for those of each.
-    pub locked: Vec<(ShardId, String)>,
+    /// The filter needs the session's settings and clock, and a shard may warn of it or fail.
+    pub needs_session: bool,
+    /// The filter has all restrictions of its instances.
+    pub is_exact: bool,
+    /// For the leading table of a join: another table goes first if it has no more rows than this.
+    pub yields_to: Option<u64>,
 }
 
 impl Uses {
@@ -110,16 +114,19 @@ impl Uses {
     }
 
     /// The fetches with the values of an execution: one for each use where links may help, else one for all.
-    pub(super) fn fetches(&self, args: &Args<'_>) -> Vec<TableFetch> {
-        let each: Vec<TableFetch> = self.0.iter().map(|u| u.fetch(args)).collect();
+    /// Conditions that need the session are sent only `with_session`.
+    pub(super) fn fetches(&self, args: &Args<'_>, with_session: bool) -> Vec<TableFetch> {
+        let each = Vec::from_iter(self.0.iter().map(|u| u.fetch(args, with_session)));
         let needs_all = |f: &TableFetch| f.filter.is_none() && f.links.is_empty();
         let is_linked = each.iter().any(|f| !f.links.is_empty());
         if each.len() < 2 || is_linked && !each.iter().any(needs_all) {
             return each;
         }
+        let needs_session = each.iter().any(|f| f.needs_session);
         let filters: Option<Vec<_>> = each.into_iter().map(|f| f.filter).collect();
         vec![TableFetch {
             serves: self.0.iter().map(|u| u.instance).collect(),
+            needs_session: needs_session && filters.is_some(),
             filter: filters.and_then(|all| FilterText::joined(all, " OR ")),
             ..TableFetch::default()
         }]
@@ -127,9 +134,16 @@ impl Uses {
 }
 
 impl TableUse {
-    fn fetch(&self, args: &Args<'_>) -> TableFetch {
-        let all = self.restrictions.iter();
-        let sent: Vec<_> = all.filter_map(|r| FilterText::of(r, args)).collect();
+    fn fetch(&self, args: &Args<'_>, with_session: bool) -> TableFetch {
+        let (mut sent, mut needs_session) = (Vec::new(), false);
+        for r in &self.restrictions {
+            if let Some(quiet) = FilterText::of(r, args) {
+                sent.push(quiet);
+            } else if with_session && let Some(computed) = FilterText::in_session(r, args) {
+                sent.push(computed);
+                needs_session = true;
+            }
+        }
         let is_exact = sent.len() == self.restrictions.len();
         let first = self.first.as_ref().filter(|_| is_exact);
         let mut filter = FilterText::joined(sent, " AND ");
@@ -140,9 +154,11 @@ impl TableUse {
             serves: vec![self.instance],
             filter,
             links: self.links.clone(),
-            first: first.and_then(|first| order_and_limit(first, args)),
+            first: first.and_then(|f| Some(order_and_limit(&f.order, rows_of(f, args)?))),
             is_total: first.is_some_and(|first| first.is_total),
-            locked: Vec::new(),
+            needs_session,
+            is_exact,
+            yields_to: None,
         }
     }
 }
@@ -185,16 +201,21 @@ fn first_of_each(rows: &DifferentRows, table: &str, filter: Option<FilterText>) 
     out
 }
 
-fn order_and_limit(first: &FirstRows, args: &Args<'_>) -> Option<String> {
+/// The rows of LIMIT and those before them.
+pub(super) fn rows_of(first: &FirstRows, args: &Args<'_>) -> Option<u64> {
     // Servers differ in what LIMIT 0 means to EXISTS.
     let limit = first.limit.map_or(Some(1), |n| args.count(n))?.max(1);
-    let rows = limit.checked_add(first.offset.map_or(Some(0), |n| args.count(n))?)?;
+    limit.checked_add(first.offset.map_or(Some(0), |n| args.count(n))?)
+}
+
+/// `order` has columns, each with true for DESC.
+pub(super) fn order_and_limit(order: &[(String, bool)], rows: u64) -> String {
     let item = |(column, is_descending): &(String, bool)| {
         quote_name(column) + if *is_descending { " DESC" } else { "" }
     };
-    let order: Vec<String> = first.order.iter().map(item).collect();
-    Some(match order.is_empty() {
+    let order: Vec<String> = order.iter().map(item).collect();
+    match order.is_empty() {
         true => format!("LIMIT {rows}"),
         false => format!("ORDER BY {} LIMIT {rows}", order.join(", ")),
-    })
+    }
 }

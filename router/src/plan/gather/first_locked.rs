@@ -1,10 +1,10 @@
 //! A copy of the first rows of a table, read with locks: a merged read locks the first of all shards, and
 //! these alone are copied.
 
-use super::Copied;
+use super::schedule::TableRead;
 use crate::plan::key_literals::KeyLiterals;
 use catalog::{Catalog, ShardId};
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_name;
 
 /// The read that locks them. Its first column has the literals of their primary keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,13 +18,12 @@ pub struct FirstRowsRead {
     literals: KeyLiterals,
 }
 
-impl Copied {
+impl TableRead<'_> {
     /// `None` unless each of several shards would give its first rows, with this locking clause.
     pub fn first_rows_read(&self, catalog: &Catalog, lock: &[u8]) -> Option<FirstRowsRead> {
-        let ([fetch], name) = (&self.fetches[..], &self.table.name) else {
-            return None;
-        };
-        let first = fetch.first.as_ref().filter(|_| fetch.links.is_empty())?;
+        let (fetch, name) = (self.fetch, &self.copied.table.name);
+        let is_own = fetch.links.is_empty() || fetch.yields_to.is_some();
+        let first = fetch.first.as_ref().filter(|_| is_own)?;
         if lock.is_empty() || self.shards.len() < 2 {
             return None;
         }
@@ -36,15 +35,15 @@ impl Copied {
             true => String::new(),
             false => format!(", {}.*", quote_name(&name.table)),
         };
-        let table = quote_qualified(&name.database, &name.table);
+        let table = self.copied.on_shards();
         let mut text = format!("SELECT {}{others} FROM {table} ", literals.expression).into_bytes();
-        if let Some(filter) = &fetch.filter {
+        if let Some(filter) = &self.filter {
             text.extend([b"WHERE ", &filter.text[..], b"\n"].concat());
         }
         text.extend([first.as_bytes(), b" ", lock].concat());
         Some(FirstRowsRead {
             text,
-            params: fetch.filter.iter().flat_map(|f| f.params.clone()).collect(),
+            params: self.params().to_vec(),
             may_tie: is_sorted && !fetch.is_total,
             literals,
         })
@@ -57,8 +56,6 @@ impl Copied {
             let keys = Vec::from_iter(own.map(|(_, key)| key.clone()));
             (*shard, read.literals.any_of(&keys))
         };
-        for fetch in &mut self.fetches {
-            fetch.locked = self.shards.iter().map(of_shard).collect();
-        }
+        self.locked = self.shards.iter().map(of_shard).collect();
     }
 }

@@ -1,6 +1,7 @@
 //! The order in which the fetches of a gather run, and what each asks for: the one with the fewest rows goes
 //! first, and its values find the rows of the next. Questions go out, answers come in; the proxy asks.
 
+use super::estimate::{Estimate, Locks, first_to_read};
 use super::fetch::TableFetch;
 use super::key_set::KeySet;
 use super::{Copied, GatherRoute, NO_LIMIT};
@@ -9,7 +10,7 @@ use crate::analyze::link::Link;
 use crate::plan::filter::FilterText;
 use crate::plan::forward::Shards;
 use catalog::ShardId;
-use sql::ident::quote_qualified;
+use sql::ident::quote_name;
 use std::collections::BTreeMap;
 
 /// Bytes of the key sets in all fetches of one table, well below max_allowed_packet's default of 16 MiB.
@@ -35,7 +36,11 @@ pub struct TableRead<'r> {
     pub shards: Shards,
     /// Which of them; `None` for all.
     pub filter: Option<FilterText>,
-    fetch: &'r TableFetch,
+    pub(super) fetch: &'r TableFetch,
+    /// Once the first rows of all shards are locked: the condition on the primary key for those of each.
+    pub(super) locked: Vec<(ShardId, String)>,
+    /// Columns that are looked up by the values of other tables.
+    looked_up: Vec<&'r str>,
 }
 
 impl<'r> TableRead<'r> {
@@ -46,12 +51,38 @@ impl<'r> TableRead<'r> {
             shards: copied.shards.clone(),
             filter: fetch.filter.clone(),
             fetch,
+            locked: Vec::new(),
+            looked_up: Vec::new(),
         }
     }
 
+    /// True if [`Self::select`] has a use for the table's indexes. For a long list of values a server goes
+    /// through the table, and locks all of it, where a join would look up each.
+    pub fn wants_indexes(&self) -> bool {
+        !self.looked_up.is_empty() && self.fetch.first.is_none() && !self.copied.is_held_back
+    }
+
     /// The SELECT of some columns, sorted by those at the places in `order`, without a locking clause.
-    pub fn select(&self, columns: &[String], order: &[usize]) -> Vec<u8> {
-        self.select_by(columns, order, "")
+    /// `indexes` are the names and first columns of those that it may be made to use.
+    pub fn select(
+        &self,
+        columns: &[String],
+        order: &[usize],
+        indexes: &[(String, String)],
+    ) -> Vec<u8> {
+        let text = self.filter.as_ref().map_or(&[][..], |f| &f.text);
+        let text = String::from_utf8_lossy(text).to_lowercase();
+        let fitting = indexes
+            .iter()
+            .filter(|(_, c)| text.contains(&quote_name(c).to_lowercase()));
+        let names = Vec::from_iter(fitting.map(|(name, _)| quote_name(name))).join(", ");
+        match indexes
+            .iter()
+            .any(|(_, c)| self.looked_up.contains(&c.as_str()))
+        {
+            true => self.select_by(columns, order, &format!("FORCE INDEX ({names}) ")),
+            false => self.select_by(columns, order, ""),
+        }
     }
 
     /// The same for each shard whose rows are locked already: through another index it would lock more.
@@ -60,7 +91,7 @@ impl<'r> TableRead<'r> {
         columns: &[String],
         order: &[usize],
     ) -> impl Iterator<Item = (ShardId, Vec<u8>)> {
-        self.fetch.locked.iter().map(move |(shard, keys)| {
+        self.locked.iter().map(move |(shard, keys)| {
             let mut own = self.clone();
             own.and(FilterText::plain(keys.as_str()));
             (
@@ -71,9 +102,11 @@ impl<'r> TableRead<'r> {
     }
 
     fn select_by(&self, columns: &[String], order: &[usize], index: &str) -> Vec<u8> {
-        let columns = self.copied.table.as_bytes.select_list("", columns);
-        let name = &self.copied.table.name;
-        let table = quote_qualified(&name.database, &name.table);
+        let (own, table) = (&self.copied.table, self.copied.on_shards());
+        let columns = match own.has_computed_columns || self.copied.needs_session() {
+            true => own.as_bytes.select_list("", columns),
+            false => own.as_bytes.in_utc().select_list("", columns),
+        };
         let mut out = format!("SELECT {columns} FROM {table} {index}").into_bytes();
         if let Some(filter) = &self.filter {
             out.extend_from_slice(b"WHERE ");
@@ -114,7 +147,7 @@ struct Pending<'r> {
     /// Links whose values are not known yet.
     open: Vec<&'r Link>,
     /// Rows that it would give now.
-    estimate: Option<u64>,
+    estimate: Option<Estimate>,
 }
 
 /// The fetches of one execution.
@@ -124,11 +157,12 @@ pub struct Schedule<'r> {
     done: Vec<TableRead<'r>>,
     /// The tables of instances that have all their rows.
     complete: BTreeMap<TableInstanceId, &'r Copied>,
+    locks: Locks,
 }
 
 impl<'r> Schedule<'r> {
     /// Of all tables that are not computed.
-    pub fn new(route: &'r GatherRoute) -> Self {
+    pub fn new(route: &'r GatherRoute, locks: Locks) -> Self {
         let pending = route.reads().map(|read| Pending {
             open: read.fetch.links.iter().collect(),
             read,
@@ -138,6 +172,7 @@ impl<'r> Schedule<'r> {
             pending: pending.collect(),
             done: Vec::new(),
             complete: BTreeMap::new(),
+            locks,
         }
     }
 
@@ -155,7 +190,9 @@ impl<'r> Schedule<'r> {
                     if let Some(p) = self.pending.iter().find(|p| p.estimate.is_none()) {
                         return Some(FetchStep::Estimate(p.read.clone()));
                     }
-                    (0..self.pending.len()).min_by_key(|n| self.pending[*n].estimate)?
+                    let known = |p: &Pending<'_>| Some((p.estimate?, p.read.fetch.yields_to));
+                    let all = Vec::from_iter(self.pending.iter().filter_map(known));
+                    first_to_read(&all, self.locks)?
                 }
             };
             if let Some(read) = self.take(next) {
@@ -182,6 +219,7 @@ impl<'r> Schedule<'r> {
                     continue;
                 }
                 read.and(condition);
+                read.looked_up.push(column);
                 let sharding = read.copied.table.sharding();
                 if let Some(shards) = sharding.and_then(|s| keys.shards(s, column)) {
                     read.shards.retain(|s| shards.contains(s));
@@ -191,9 +229,9 @@ impl<'r> Schedule<'r> {
     }
 
     /// The answer to [`FetchStep::Estimate`].
-    pub fn note_estimate(&mut self, rows: u64) {
+    pub fn note_estimate(&mut self, estimate: Estimate) {
         if let Some(asked) = self.pending.iter_mut().find(|p| p.estimate.is_none()) {
-            asked.estimate = Some(rows);
+            asked.estimate = Some(estimate);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::plan::Read;
 use crate::plan::filter::FilterText;
 use crate::views;
 use sql::splice::Splices;
-use sql::{Token, TokenKind};
+use sql::{Token, TokenKind, TokenRange};
 
 /// Why a statement with a search is refused.
 pub(super) const NOT_SENT: &str = "copies have no full-text index, so MATCH must be IN BOOLEAN MODE, with a \
@@ -25,9 +25,26 @@ impl Searches {
         self.0.iter().all(|r| FilterText::of(r, args).is_some())
     }
 
-    /// The statement without these conditions, and with all its parameters; `None` if there are none.
-    pub fn taken_out(&self, text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The statement without these conditions and PARTITION clauses, and with all its parameters; `None` if
+    /// there are none.
+    pub fn taken_out(
+        &self,
+        partitions: &[TokenRange],
+        text: &[u8],
+        tokens: &[Token],
+    ) -> Option<Vec<u8>> {
+        if self.is_empty() && partitions.is_empty() {
+            return None;
+        }
         let mut splices = Splices::default();
+        for at in partitions.iter().flat_map(|c| c.start..c.end) {
+            // One by one: the marks of a comment for certain versions may stand between them.
+            splices.replace(tokens.get(at as usize)?.range(), " ");
+        }
         for search in &self.0 {
             let inside = tokens.get(search.tokens.start as usize..search.tokens.end as usize)?;
             let params = inside.iter().filter(|t| t.kind == TokenKind::Param).count();
@@ -36,7 +53,7 @@ impl Searches {
         }
         // The name of a column may be the text of a subquery.
         splices.keep_column_names(text, tokens);
-        (!self.0.is_empty()).then(|| splices.apply(text))
+        Some(splices.apply(text))
     }
 }
 

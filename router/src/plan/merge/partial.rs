@@ -100,7 +100,8 @@ impl Read<'_> {
             links.iter().any(has_it)
         };
         // The partners of a few rows are fewer than all groups.
-        let is_few = |i| !a.restrictions(i).is_empty() || a.first_rows(i).is_some();
+        let compares = |i| a.restrictions(i).iter().any(|r| r.values.is_some());
+        let is_few = |i| compares(i) || a.first_rows(i).is_some();
         let has_few = (0..a.instances.len()).any(is_few);
         let parts = (0..a.blocks.len()).filter_map(|b| Finder::of_block(a, b)?.inner_part());
         let parts = parts.filter(|p| self.adds_up(p) && !(has_few && is_linked(p)));

@@ -1,0 +1,199 @@
+//! A join with LIMIT gets the first rows of its leading table, and more of them until they are enough.
+//!
+//! A statement that locks does so without locks first. It then locks as many leading rows as that has taken,
+//! and their partners: what a server locks that walks the table in this order. The trial is a guess; only
+//! the locked rows count.
+
+use super::copying::Locking;
+use super::fill::Filled;
+use super::pass::{self, Passed};
+use super::scratch::{Scratch, copying};
+use super::select::start;
+use crate::exec::Run;
+use crate::exec::bound::Bound;
+use crate::session::waiting::{Ending, unless_ended};
+use crate::session::{Session, Stop};
+use errors::{Cause, ReadError};
+use router::plan::gather::GatherRoute;
+use router::plan::gather::estimate::Locks;
+use router::plan::gather::leading::{LeadingRoute, LeadingRows};
+use shard::{RowStream, ServerConn, ShardError, StreamEnd};
+use std::collections::HashMap;
+
+/// Leading rows of the first pass without locks, at least.
+const FIRST_ROWS: u64 = 64;
+/// Each further pass takes so many times as many.
+const GROWTH: u64 = 8;
+/// Passes of one search, and times that rows are locked, before all rows are copied.
+const PASSES_MAX: u32 = 3;
+/// Another table is read first if it has no more than so many rows for each that is wanted.
+const FEW_FOR_EACH: u64 = 16;
+
+/// What a pass has shown.
+enum Shown {
+    /// Its copies give the answer, which takes so many leading rows.
+    Enough(Filled, u64),
+    TooFew,
+    /// First rows are of no use: there are warnings, errors or too many partners.
+    Useless,
+    NotTried,
+}
+
+/// `None` if all rows have to be copied.
+pub(super) async fn copy(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<Option<Filled>, Stop> {
+    // Other connections would wait for the session's own locks on tables, where rows need none.
+    if locking.locks == Locks::Nothing || s.branches.locked().next().is_some() {
+        return Ok(match search(s, scratch, (route, locking), run).await? {
+            (Shown::Enough(filled, _), _) => Some(filled),
+            _ => None,
+        });
+    }
+    let trial = Locking {
+        is_trial: true,
+        ..locking
+    };
+    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    for attempt in 0..PASSES_MAX {
+        let (shown, mut part) = search(s, scratch, (route, trial), run).await?;
+        part.rows = match shown {
+            Shown::Enough(_, rows) => rows,
+            Shown::NotTried => wanted * GROWTH.pow(attempt),
+            Shown::TooFew | Shown::Useless => break,
+        };
+        match shown_by(s, scratch, (route, locking), part, run).await? {
+            Shown::Enough(filled, _) => return Ok(Some(filled)),
+            Shown::TooFew => {}
+            Shown::Useless | Shown::NotTried => break,
+        }
+    }
+    Ok(None)
+}
+
+/// Passes with more and more rows; gives what the last one has shown, and its rows.
+async fn search(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<(Shown, LeadingRows), Stop> {
+    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    let rows = FIRST_ROWS.max(2 * wanted);
+    let yields_to = FEW_FOR_EACH * if locking.is_trial { wanted } else { rows };
+    let mut part = LeadingRows { rows, yields_to };
+    for _ in 1..PASSES_MAX {
+        match shown_by(s, scratch, (route, locking), part, run).await? {
+            Shown::TooFew => part.rows *= GROWTH,
+            shown => return Ok((shown, part)),
+        }
+        part.yields_to = part.yields_to.max(part.rows);
+    }
+    Ok((
+        shown_by(s, scratch, (route, locking), part, run).await?,
+        part,
+    ))
+}
+
+async fn shown_by(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    part: LeadingRows,
+    run: Run<'_>,
+) -> Result<Shown, Stop> {
+    let filled = match pass::run(s, scratch, (&route.led_by(part), locking), run).await {
+        Ok(Passed::Filled(filled)) => filled,
+        Ok(Passed::Objected(_)) => return Ok(Shown::Useless),
+        Ok(Passed::NotTried) => return Ok(Shown::NotTried),
+        // What a server has against the statement, it says again.
+        Err(Stop::Server(_)) if locking.is_trial => return Ok(Shown::NotTried),
+        Err(Stop::Error(e)) if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) => {
+            return Ok(Shown::Useless);
+        }
+        Err(stop) => return Err(stop),
+    };
+    match &route.leading {
+        Some(leading) => {
+            check(
+                s,
+                scratch,
+                (leading, part.rows),
+                (filled, locking.is_trial),
+                run,
+            )
+            .await
+        }
+        None => Ok(Shown::Useless),
+    }
+}
+
+/// Asks the copies whether the answer comes from the first `rows` of the leading table.
+async fn check(
+    s: &Session,
+    scratch: &mut Scratch,
+    (leading, rows): (&LeadingRoute, u64),
+    (filled, is_trial): (Filled, bool),
+    run: Run<'_>,
+) -> Result<Shown, Stop> {
+    let (own, select) = (copying(&s.worker), leading.first_keys(rows));
+    scratch.conn()?.plan_session(&own, None);
+    let Some(first) = keys(s, scratch, (select.as_bytes(), &[]), None).await? else {
+        return Ok(Shown::Useless);
+    };
+    let are_all = (first.len() as u64) < rows;
+    if are_all && !is_trial {
+        return Ok(Shown::Enough(filled, rows));
+    }
+    scratch.conn_for(&s.client)?;
+    let answer = (&leading.answer.text[..], &leading.answer.params[..]);
+    let answer = keys(s, scratch, answer, run.bound).await?;
+    scratch.conn()?.plan_session(&own, None);
+    let Some(answer) = answer else {
+        return Ok(Shown::Useless);
+    };
+    let places: HashMap<_, _> = first.iter().zip(1..).collect();
+    let last = answer
+        .last()
+        .filter(|_| answer.len() as u64 == leading.wanted);
+    Ok(match last.and_then(|key| places.get(key)) {
+        Some(place) => Shown::Enough(filled, *place),
+        None if are_all => Shown::Enough(filled, rows),
+        None => Shown::TooFew,
+    })
+}
+
+/// The values of a query with one column and a LIMIT; `None` if it warns or fails.
+async fn keys(
+    s: &Session,
+    scratch: &mut Scratch,
+    (select, params): (&[u8], &[u16]),
+    bound: Option<&Bound<'_>>,
+) -> Result<Option<Vec<Vec<u8>>>, Stop> {
+    let (_, login) = scratch.origin()?;
+    let conn = scratch.conn()?;
+    let ending = Ending::with_client(login, conn.thread_id);
+    let started = start(conn, select, (params, bound));
+    let rows = match unless_ended(&s.worker, &s.io, &s.client.info, started).await? {
+        Err(Stop::Server(_)) => return Ok(None),
+        rows => rows?,
+    };
+    Ok(ending
+        .waits(&s.io, &s.client.info, quiet_rows(conn, rows))
+        .await?)
+}
+
+async fn quiet_rows(
+    conn: &mut ServerConn,
+    mut rows: RowStream,
+) -> Result<Option<Vec<Vec<u8>>>, ShardError> {
+    let mut all = Vec::new();
+    while rows.next(conn).await? {
+        all.push(rows.row().to_vec());
+    }
+    let is_quiet = matches!(rows.end(), Some(StreamEnd::Rows(end)) if end.warnings == 0);
+    Ok(is_quiet.then_some(all))
+}

@@ -1,0 +1,82 @@
+//! `PARTITION (...)` behind a copied table: the shards send the rows of these partitions, and the statement
+//! runs without the clause, since a copy has none.
+
+use super::Gather;
+use crate::analyze::Analysis;
+use crate::analyze::instance::TableInstance;
+use crate::plan::Read;
+use crate::views;
+use catalog::{SameName, Table};
+use sql::splice::excerpt;
+use sql::{Op, TokenRange};
+
+impl Read<'_> {
+    /// Gives each table its clauses; an error says why one copy cannot stand for what they select.
+    pub(super) fn select_partitions(
+        self,
+        gather: &mut Gather,
+        a: &Analysis<'_>,
+    ) -> Result<(), &'static str> {
+        let words = |at: &TokenRange| excerpt(self.text, a.tokens, *at).to_ascii_uppercase();
+        for copied in &mut gather.tables {
+            let is_use = |i: &&TableInstance| i.table().is_some_and(|t| t.name == copied.name);
+            let uses = Vec::from_iter(a.instances.iter().filter(is_use));
+            let clauses = Vec::from_iter(uses.iter().filter_map(|i| clause(a, i)));
+            let Some(first) = clauses.first().map(words) else {
+                continue;
+            };
+            let mut named = self.names.tables.iter();
+            if named.any(|t| views::is_of_several(self.ctx.catalog, t)) {
+                return Err("it selects partitions beside a view that is computed from copies");
+            }
+            if clauses.len() < uses.len() || clauses.iter().any(|c| words(c) != first) {
+                return Err("it uses one table twice, with different PARTITION clauses");
+            }
+            if !first.is_ascii() {
+                return Err("its PARTITION clause has letters beyond ASCII");
+            }
+            let mut tables = uses.iter().flat_map(|i| i.table());
+            if tables.any(|table| may_change_partition(a, table)) {
+                return Err("it selects partitions, and may move rows out of them");
+            }
+            copied.partitions = clauses;
+        }
+        Ok(())
+    }
+}
+
+fn clause(a: &Analysis<'_>, instance: &TableInstance) -> Option<TokenRange> {
+    let (outline, place) = a.outline.as_ref().zip(instance.tokens)?;
+    let has_database = outline.is_op(place.start + 1, Op::Dot);
+    let at = place.start + if has_database { 3 } else { 1 };
+    let is_there = at < place.end && outline.is_word(at, &["PARTITION"]);
+    let names = outline.inside(at + 1).filter(|_| is_there)?;
+    Some(TokenRange::new(at, names.end + 1))
+}
+
+/// A server refuses that (1748). Columns that choose the partition are in the primary key.
+fn may_change_partition(a: &Analysis<'_>, table: &Table) -> bool {
+    let definition = &table.definition;
+    let assignments = a.blocks.iter().flat_map(|b| &b.assignments);
+    let assigned = assignments.flat_map(|a| a.column.last());
+    let assigned = Vec::from_iter(assigned.map(|name| &*name.value));
+    let primary = definition
+        .unique_keys
+        .iter()
+        .filter(|k| k.name == "PRIMARY");
+    let mut key = primary
+        .flat_map(|k| &k.columns)
+        .flat_map(|c| definition.column(c));
+    let by_trigger = definition
+        .triggers
+        .iter()
+        .any(|t| t.event == "BEFORE UPDATE");
+    !assigned.is_empty()
+        && key.any(|c| {
+            let is_it = |name: &&str| name.is_name(&c.name) || name.is_name("_rowid");
+            by_trigger
+                || c.on_update.is_some()
+                || c.generated.is_some()
+                || assigned.iter().any(is_it)
+        })
+}

@@ -1,0 +1,202 @@
+//! What is copied with the values of one execution, from which shards, and where to.
+
+use super::fetch::TableFetch;
+use super::leading::LeadingRoute;
+use super::schedule::TableRead;
+use super::searches::{self, Searches};
+use super::{Gather, GatherTable, Rows};
+use crate::Refusal;
+use crate::args::Args;
+use crate::plan::forward::{RouteContext, Shards};
+use catalog::{ShardId, TableName};
+use errors::ReadError;
+use sql::TokenRange;
+use sql::ident::{quote_name, quote_qualified};
+use sql::splice::excerpt;
+use std::collections::BTreeSet;
+
+/// A table with what is copied of it for one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Copied {
+    /// The table.
+    pub table: GatherTable,
+    /// Where its rows come from.
+    pub shards: Shards,
+    /// Which of them; none if the statement only has a word that is the table's name.
+    pub fetches: Vec<TableFetch>,
+    /// The locking clause that they are read with; empty for none.
+    pub lock: Vec<u8>,
+    /// The PARTITION clause that they are read with; empty for none.
+    pub partitions: String,
+    /// The fetches without conditions that need the session, if there are such.
+    quiet: Option<Vec<TableFetch>>,
+    /// A shard has objected to a read of it.
+    pub(super) is_held_back: bool,
+}
+
+impl Copied {
+    /// The table as FROM names it on a shard.
+    pub fn on_shards(&self) -> String {
+        let name = &self.table.name;
+        let table = quote_qualified(&name.database, &name.table);
+        format!("{table} {}", self.partitions)
+            .trim_end()
+            .to_string()
+    }
+
+    /// No conditions go ahead.
+    pub(in crate::plan) fn take_all_rows(&mut self) {
+        (self.fetches, self.quiet) = (vec![TableFetch::default()], None);
+    }
+
+    /// True if shards get conditions that need the session's settings and clock. Should one of them warn or
+    /// fail, [`GatherRoute::hold_back`] says what to copy instead.
+    pub fn needs_session(&self) -> bool {
+        self.fetches.iter().any(|f| f.needs_session)
+    }
+
+    /// The rows of its copy whose partners in other tables are needed, as a table of FROM. Of the first rows
+    /// of each shard, those of all shards do.
+    pub fn with_partners(&self, column: &str) -> String {
+        let name = &self.table.name;
+        let table = quote_qualified(&name.database, &name.table);
+        match &self.fetches[..] {
+            [
+                TableFetch {
+                    first: Some(first),
+                    is_total: true,
+                    ..
+                },
+            ] => {
+                format!(
+                    "(SELECT {} FROM {table} {first}) AS first_rows",
+                    quote_name(column)
+                )
+            }
+            _ => table,
+        }
+    }
+}
+
+/// What is copied for one execution, and where to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GatherRoute {
+    /// Where the statement runs.
+    pub scratch: ShardId,
+    /// Each table.
+    pub tables: Vec<Copied>,
+    /// Conditions that the shards judge, and copies cannot.
+    pub searches: Searches,
+    /// Some first rows of one table may do.
+    pub leading: Option<LeadingRoute>,
+}
+
+impl GatherRoute {
+    /// Keeps the conditions that need the session from the shards of a table: the statement itself has to
+    /// see the rows that it warns of, or fails at. Nor are they made to use an index, which one may lack.
+    pub fn hold_back(&mut self, table: &TableName) {
+        for copied in self.tables.iter_mut().filter(|t| t.table.name == *table) {
+            if let Some(quiet) = copied.quiet.take() {
+                copied.fetches = quiet;
+            }
+            copied.is_held_back = true;
+        }
+        self.leading = None;
+    }
+
+    /// Where the PARTITION clauses stand that the shards get.
+    pub fn partition_clauses(&self) -> Vec<TokenRange> {
+        let tables = self.tables.iter();
+        tables.flat_map(|t| t.table.partitions.clone()).collect()
+    }
+
+    /// All reads from shards, before any has made another smaller.
+    pub fn reads(&self) -> impl Iterator<Item = TableRead<'_>> {
+        let read = self.tables.iter().filter(|t| t.table.computed().is_none());
+        read.flat_map(|t| t.fetches.iter().map(move |fetch| TableRead::of(t, fetch)))
+    }
+
+    /// All shards that rows come from, and the one that they go to.
+    pub fn shards<C: FromIterator<ShardId>>(&self) -> C {
+        let sources = self.tables.iter().flat_map(|t| t.shards.iter());
+        let mut all: BTreeSet<ShardId> = sources.copied().collect();
+        all.insert(self.scratch);
+        all.into_iter().collect()
+    }
+}
+
+impl Gather {
+    /// The tables alone, to see what a query gives.
+    pub fn without_rows(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
+        let mut route = self.route(cx)?;
+        for copied in &mut route.tables {
+            copied.fetches.clear();
+        }
+        Ok(route)
+    }
+
+    /// Decides where rows come from with these values. The statement runs where most tables have rows.
+    pub fn route(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
+        let all: Shards = cx.catalog.shards.keys().copied().collect();
+        let any = all.first().copied().ok_or_else(crate::plan::no_shards)?;
+        let mut tables = Vec::new();
+        for table in &self.tables {
+            let mut shards = Shards::new();
+            match &table.rows {
+                Rows::Computed(_, shard) => shards.push(*shard),
+                Rows::Fixed(shard) => shards.push(*shard),
+                Rows::Anywhere => shards.push(any),
+                Rows::Keyed(keyed) => keyed.shards(&cx.args, &mut shards),
+            }
+            shards.sort_unstable();
+            shards.dedup();
+            if shards.is_empty() {
+                // No partition holds such a key; any shard of the table knows its columns.
+                let own = table.sharding().and_then(|s| s.shards().first());
+                shards.push(*own.unwrap_or(&any));
+            }
+            tables.push(table.copied(shards, &cx.args));
+        }
+        let has_rows = |t: &&Copied, s: &ShardId| t.shards.contains(s);
+        let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
+        let scratch = all.iter().rev().max_by_key(|s| count(s)).copied();
+        let scratch = self.place.or(scratch).unwrap_or(any);
+        if !self.searches.can_be_sent(&cx.args) {
+            let (why, block) = (self.why.clone(), searches::NOT_SENT.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        let searches = self.searches.clone();
+        Ok(GatherRoute {
+            leading: self
+                .leading
+                .as_ref()
+                .and_then(|l| l.route(&tables, &cx.args)),
+            scratch,
+            tables,
+            searches,
+        })
+    }
+}
+
+impl GatherTable {
+    fn copied(&self, shards: Shards, args: &Args<'_>) -> Copied {
+        let fetches = |with_session| match &self.uses {
+            Some(uses) => uses.fetches(args, with_session),
+            None => vec![TableFetch::default()],
+        };
+        let words = |at: Option<&TokenRange>| {
+            at.map_or_else(Vec::new, |at| excerpt(args.text, args.tokens, *at).to_vec())
+        };
+        let mut copied = Copied {
+            table: self.clone(),
+            shards,
+            fetches: fetches(true),
+            lock: words(self.lock.as_ref()),
+            partitions: String::from_utf8_lossy(&words(self.partitions.first())).into_owned(),
+            quiet: None,
+            is_held_back: false,
+        };
+        copied.quiet = copied.needs_session().then(|| fetches(false));
+        copied
+    }
+}

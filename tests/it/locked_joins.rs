@@ -1,0 +1,164 @@
+//! Joins off the sharding key lock what one server locks when it reads one table and looks up the partners.
+
+use crate::locked_rows::{Probe, Site, assert_locks_alike, locked, sites};
+use crate::objects::run;
+use mysql_async::prelude::Queryable;
+
+const LEVELS: [&str; 2] = ["READ COMMITTED", "REPEATABLE READ"];
+
+/// Rows of `t` have their partners in the opposite order, and of the first ones few have one that is not done.
+pub async fn cross(sites: &[Site; 2]) {
+    let rows = [
+        "UPDATE t SET v = 2010 - id",
+        "UPDATE u SET done = 1 WHERE id > 1900 AND id NOT IN (1980, 1950)",
+        "UPDATE u SET done = 2 WHERE id IN (700, 900)",
+        "ANALYZE TABLE t, u",
+    ];
+    for site in sites {
+        run(&mut site.session().await, &rows).await;
+    }
+}
+
+/// `{t}` and `{u}` stand for the tables, `{,}` joins them: the plain server is made to read them in this order.
+fn texts(form: &str) -> [String; 2] {
+    let with = |join: &str, index: &str| {
+        let sql = form
+            .replace("{,}", join)
+            .replace("{t}", &format!("t{index}"));
+        sql.replace("{u}", &format!("u{index}"))
+    };
+    [
+        with("JOIN", ""),
+        with("STRAIGHT_JOIN", " FORCE INDEX (PRIMARY)"),
+    ]
+}
+
+async fn assert_same_rows([ours, theirs]: &mut [Probe; 2], levels: &[&str], form: &str) {
+    let [sql, nested_loop] = texts(form);
+    for level in levels {
+        let expected = theirs.rows(level, &nested_loop).await;
+        assert!(expected.1.iter().any(|rows| !rows.is_empty()), "{sql}");
+        assert_eq!(ours.rows(level, &sql).await, expected, "{level}: {sql}");
+    }
+}
+
+/// After [`cross`].
+pub async fn with_limit(both: &mut [Probe; 2]) {
+    for form in [
+        "SELECT t.id FROM {t} {,} {u} ON u.id = t.v ORDER BY t.id LIMIT 1 FOR UPDATE",
+        "SELECT t.id FROM {t} {,} {u} ON u.id = t.v ORDER BY t.id DESC LIMIT 2, 3 LOCK IN SHARE MODE",
+        "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE u.done = 0 ORDER BY t.id LIMIT 3 FOR UPDATE",
+        "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE t.id > ? ORDER BY t.id LIMIT ? FOR UPDATE",
+        "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE u.done = 2 ORDER BY t.id LIMIT 1 FOR UPDATE",
+    ] {
+        // Rows of `u` that a server has looked up in vain stay locked or not by its plan.
+        let levels = if form.contains("u.done") {
+            &LEVELS[1..]
+        } else {
+            &LEVELS
+        };
+        assert_same_rows(both, levels, form).await;
+    }
+    let sparse =
+        "SELECT t.id FROM t JOIN u ON u.id = t.v WHERE u.done = 0 ORDER BY t.id LIMIT 3 FOR UPDATE";
+    let (rows, [t, u]) = both[0].rows(LEVELS[0], sparse).await;
+    assert_eq!((rows, u), (vec![30, 60, 110], vec![1900, 1950, 1980]));
+    assert_eq!(t, Vec::from_iter((1..=11).map(|n| n * 10)));
+    let delete = "DELETE FROM t WHERE v IN (SELECT id FROM u WHERE done = 0) ORDER BY id LIMIT 2";
+    let (_, [t, u]) = both[0].rows(LEVELS[0], delete).await;
+    assert_eq!((t, u), (vec![10, 20, 30, 40, 50, 60], vec![1950, 1980]));
+    // One row of `u` is read first, and finds those of `t`.
+    let of_one =
+        "SELECT t.id FROM t JOIN u ON u.v = t.v WHERE u.id = 700 ORDER BY t.id LIMIT 1 FOR UPDATE";
+    let expected = (vec![1310], [vec![1310], vec![700]]);
+    assert_eq!(both[0].rows(LEVELS[0], of_one).await, expected);
+    let left = "SELECT t.id FROM t LEFT JOIN u ON u.id = t.v WHERE COALESCE(u.done, 0) < 9 \
+                ORDER BY t.id LIMIT 4 FOR UPDATE";
+    assert_locks_alike(both, left).await;
+}
+
+/// After [`cross`].
+pub async fn without_limit(both: &mut [Probe; 2]) {
+    for form in [
+        "SELECT t.id FROM {u} {,} {t} ON t.id = u.v WHERE u.id IN (700, 900) ORDER BY 1 FOR UPDATE",
+        "UPDATE {u} {,} {t} ON t.id = u.v SET t.done = 1 WHERE u.id IN (700, 900)",
+        "DELETE t FROM {u} {,} {t} ON t.id = u.v WHERE u.id IN (700, 900)",
+    ] {
+        assert_same_rows(both, &LEVELS, form).await;
+    }
+    for sql in [
+        "SELECT t.id FROM t JOIN u ON t.id = u.v WHERE u.done = 2 ORDER BY 1 FOR UPDATE",
+        "SELECT t.id FROM t JOIN u ON t.id = u.v WHERE u.done * 2 = 4 ORDER BY 1 FOR UPDATE",
+        "UPDATE t JOIN u ON t.id = u.v SET t.done = 1 WHERE u.done + 1 = 3",
+    ] {
+        let (_, locked) = both[0].rows(LEVELS[0], sql).await;
+        assert_eq!(locked, [[700, 900]; 2], "{sql}");
+    }
+    // A shard would rather go through its table than look up so many rows.
+    let many = "SELECT t.id FROM t JOIN u ON u.v = t.v WHERE t.id <= 600 AND u.done < 9 FOR UPDATE";
+    let (_, [_, u]) = both[0].rows(LEVELS[1], many).await;
+    assert_eq!(u, Vec::from_iter((141..=200).map(|n| n * 10)));
+    // To go through `u` would lock all of it.
+    let ids = Vec::from_iter((1..=30).map(|n| format!("{n}0"))).join(", ");
+    let form = "SELECT t.id FROM {t} {,} {u} ON u.id = t.v WHERE u.done = 0 AND t.id IN";
+    assert_same_rows(
+        both,
+        &LEVELS[1..],
+        &format!("{form} ({ids}) ORDER BY 1 FOR UPDATE"),
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_join_locks_the_rows_of_a_nested_loop() {
+    let sites = sites().await;
+    cross(&sites).await;
+    let mut both = Probe::of_both(&sites).await;
+    with_limit(&mut both).await;
+    without_limit(&mut both).await;
+}
+
+#[tokio::test]
+async fn the_rows_that_are_locked_decide_and_not_those_of_the_trial() {
+    let sites = sites().await;
+    cross(&sites).await;
+    let (mut c, mut other) = sites[0].pair().await;
+    let first =
+        "SELECT t.id FROM t JOIN u ON u.id = t.v WHERE u.done = 0 ORDER BY t.id LIMIT 2 FOR UPDATE";
+    for level in LEVELS {
+        let level = format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
+        run(&mut c, &[&level, "BEGIN"]).await;
+        // The trial finds the first two rows; their partners turn out to be done, whenever it runs.
+        let open = "UPDATE u SET done = 0 WHERE id IN (2000, 1990)";
+        run(&mut other, &["BEGIN", open]).await;
+        let meanwhile = async {
+            until_locked(&sites[0], 20).await;
+            run(&mut other, &["ROLLBACK"]).await;
+        };
+        let (rows, ()) = tokio::join!(c.query::<u32, _>(first), meanwhile);
+        assert_eq!(rows.unwrap(), [30, 60], "{level}");
+        let [held, _] = locked(&mut other).await;
+        assert!(held.contains(&60) && held.len() < 10, "{level}: {held:?}");
+        // Its own changes count, and the trial has not fixed its snapshot.
+        run(&mut c, &["UPDATE u SET done = 1 WHERE id = 1980"]).await;
+        assert_eq!(c.query::<u32, _>(first).await.unwrap(), [60, 110]);
+        run(
+            &mut other,
+            &["UPDATE t SET done = done + 1 WHERE id IN (1000, 1010, 1020, 1030)"],
+        )
+        .await;
+        let sum = "SELECT SUM(done) FROM t";
+        let expected: Option<u32> = other.query_first(sum).await.unwrap();
+        assert_eq!(c.query_first(sum).await.unwrap(), expected);
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
+
+/// Waits until another session has locked a row of `t`, without being in its way.
+async fn until_locked(site: &Site, id: u32) {
+    let mut c = site.session().await;
+    let free = format!("SELECT id FROM t WHERE id = {id} FOR UPDATE SKIP LOCKED");
+    let locked = async { while c.query_first::<u32, _>(&free).await.unwrap().is_some() {} };
+    let limit = std::time::Duration::from_secs(30);
+    tokio::time::timeout(limit, locked).await.unwrap();
+}
