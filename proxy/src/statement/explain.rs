@@ -107,7 +107,7 @@ fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
             let first = table.definition.columns.first()?;
             columns.push(first.name.clone());
         }
-        let text = read.select(&columns, &[]);
+        let text = read.select(&columns, &[], &[]);
         let shards = copied.shards.to_vec();
         Some(Part { shards, text })
     };

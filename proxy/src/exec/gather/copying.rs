@@ -134,7 +134,9 @@ impl<'r> Copying<'r> {
                 .as_ref()
                 .map_or_else(is_about_values, |warnings| *warnings > 0);
             let lacks_index = matches!(&asked, Err(Stop::Server(e)) if e.code == NO_SUCH_INDEX);
-            if objects && read.copied.needs_session() || lacks_index && read.wants_indexes() {
+            if objects && read.copied.needs_session()
+                || lacks_index && read.wants_indexes(self.locking.locks)
+            {
                 return Ok(Progress::Objected(read.copied.table.name.clone()));
             }
             asked?;
@@ -159,8 +161,9 @@ impl<'r> Copying<'r> {
         let (table, needs_session) = (&read.copied.table, read.copied.needs_session());
         let (lock, mut known) = (self.lock_of(read), Vec::new());
         if let Some(shard) = read.shards.first()
-            && self.locking.locks != Locks::Nothing
-            && read.wants_indexes()
+            && read.wants_indexes(self.locking.locks)
+            // A search fails where its own index may not be used.
+            && scratch.searches.is_empty()
         {
             sources.compute(false);
             let create = create_of(sources.conn(*shard).await?, &table.name).await?;

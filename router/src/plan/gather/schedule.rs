@@ -39,8 +39,8 @@ pub struct TableRead<'r> {
     pub(super) fetch: &'r TableFetch,
     /// Once the first rows of all shards are locked: the condition on the primary key for those of each.
     pub(super) locked: Vec<(ShardId, String)>,
-    /// Columns that are looked up by the values of other tables.
-    looked_up: Vec<&'r str>,
+    /// The filter has values of other tables.
+    is_looked_up: bool,
 }
 
 impl<'r> TableRead<'r> {
@@ -52,14 +52,20 @@ impl<'r> TableRead<'r> {
             filter: fetch.filter.clone(),
             fetch,
             locked: Vec::new(),
-            looked_up: Vec::new(),
+            is_looked_up: false,
         }
     }
 
-    /// True if [`Self::select`] has a use for the table's indexes. For a long list of values a server goes
-    /// through the table, and locks all of it, where a join would look up each.
-    pub fn wants_indexes(&self) -> bool {
-        !self.looked_up.is_empty() && self.fetch.first.is_none() && !self.copied.is_held_back
+    /// True if [`Self::select`] has a use for the table's indexes. A shard has fewer rows than one server, and
+    /// sooner goes through all of them, with locks, instead of looking up some.
+    pub fn wants_indexes(&self, locks: Locks) -> bool {
+        let is_joined = !self.fetch.links.is_empty() && self.filter.is_some();
+        let gains = match locks {
+            Locks::Nothing => false,
+            Locks::RowsFound => self.is_looked_up,
+            Locks::RowsRead(_) => is_joined,
+        };
+        gains && self.fetch.first.is_none() && !self.copied.is_held_back
     }
 
     /// The SELECT of some columns, sorted by those at the places in `order`, without a locking clause.
@@ -76,12 +82,9 @@ impl<'r> TableRead<'r> {
             .iter()
             .filter(|(_, c)| text.contains(&quote_name(c).to_lowercase()));
         let names = Vec::from_iter(fitting.map(|(name, _)| quote_name(name))).join(", ");
-        match indexes
-            .iter()
-            .any(|(_, c)| self.looked_up.contains(&c.as_str()))
-        {
-            true => self.select_by(columns, order, &format!("FORCE INDEX ({names}) ")),
-            false => self.select_by(columns, order, ""),
+        match names.is_empty() {
+            true => self.select_by(columns, order, ""),
+            false => self.select_by(columns, order, &format!("FORCE INDEX ({names}) ")),
         }
     }
 
@@ -219,7 +222,7 @@ impl<'r> Schedule<'r> {
                     continue;
                 }
                 read.and(condition);
-                read.looked_up.push(column);
+                read.is_looked_up = true;
                 let sharding = read.copied.table.sharding();
                 if let Some(shards) = sharding.and_then(|s| keys.shards(s, column)) {
                     read.shards.retain(|s| shards.contains(s));

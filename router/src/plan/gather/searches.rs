@@ -25,7 +25,8 @@ impl Searches {
         self.0.iter().all(|r| FilterText::of(r, args).is_some())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// True if the statement has none.
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
