@@ -44,6 +44,9 @@ pub async fn workers_lock_their_rows([ours, theirs]: &[Site; 2]) {
         "SELECT id FROM t WHERE id > 1900 AND NOW() > 0 ORDER BY id LIMIT 4 FOR UPDATE SKIP LOCKED",
     ] {
         for level in ["READ COMMITTED", "REPEATABLE READ"] {
+            if theirs.frees_offset(level, sql) {
+                continue;
+            }
             let expected = turns(theirs, level, sql).await;
             let got = turns(ours, level, sql).await;
             assert_eq!(got, expected, "{level}: {sql}");

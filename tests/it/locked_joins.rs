@@ -36,6 +36,9 @@ fn texts(form: &str) -> [String; 2] {
 async fn assert_same_rows([ours, theirs]: &mut [Probe; 2], levels: &[&str], form: &str) {
     let [sql, nested_loop] = texts(form);
     for level in levels {
+        if theirs.site.frees_offset(level, form) {
+            continue;
+        }
         let expected = theirs.rows(level, &nested_loop).await;
         assert!(expected.1.iter().any(|rows| !rows.is_empty()), "{sql}");
         assert_eq!(ours.rows(level, &sql).await, expected, "{level}: {sql}");

@@ -59,6 +59,14 @@ impl Site {
         (self.session().await, self.session().await)
     }
 
+    /// True where one server lets go of the rows of an offset again, which shards keep locked.
+    pub fn frees_offset(&self, level: &str, sql: &str) -> bool {
+        let has_offset = sql
+            .split_once("LIMIT")
+            .is_some_and(|(_, n)| n.contains(','));
+        self.is_mysql && level == "READ COMMITTED" && has_offset
+    }
+
     /// MySQL knows no RETURNING.
     fn text(&self, sql: &str) -> String {
         match self.is_mysql {
@@ -93,7 +101,7 @@ async fn both() -> [(Conn, Conn); 2] {
 
 /// Sessions that find out what a statement locks.
 pub struct Probe {
-    site: Site,
+    pub site: Site,
     pair: (Conn, Conn),
     inserters: Vec<Conn>,
 }
@@ -190,10 +198,13 @@ async fn effect(pair: &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [
 /// The same answer and the same locked rows, and no new row comes in that one server keeps out.
 pub async fn assert_locks_alike([ours, theirs]: &mut [Probe; 2], sql: &str) {
     for level in ["READ COMMITTED", "REPEATABLE READ"] {
-        let ([rows, locked, waiting], [expected, needed, kept_out]) = tokio::join!(
+        let ([rows, mut locked, waiting], [expected, needed, kept_out]) = tokio::join!(
             ours.rows_and_gaps(level, sql),
             theirs.rows_and_gaps(level, sql)
         );
+        if theirs.site.frees_offset(level, sql) {
+            locked.retain(|id| rows.contains(id));
+        }
         assert_eq!((rows, locked), (expected, needed), "{level}: {sql}");
         // A shard's gaps are wider: it has fewer rows.
         let is_kept_out = kept_out.iter().all(|id| waiting.contains(id));
