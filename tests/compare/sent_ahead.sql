@@ -56,10 +56,10 @@ SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n DIV z < 3 ORDER BY a.
 SHOW WARNINGS
 SELECT a.id FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id
 -- A shard fails at a row that the statement does not come to.
-SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1
+SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 /* MariaDB */
 BEGIN
 UPDATE b SET v = 0 WHERE id IN (7, 8)
-SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 FOR UPDATE
+SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 FOR UPDATE /* MariaDB */
 COMMIT
 SET sql_mode = 'NO_UNSIGNED_SUBTRACTION'
 SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE big - 1 < 0 ORDER BY a.id /* any join order */

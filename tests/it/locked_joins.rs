@@ -6,7 +6,7 @@ use mysql_async::prelude::Queryable;
 
 const LEVELS: [&str; 2] = ["READ COMMITTED", "REPEATABLE READ"];
 
-/// Rows of `t` have their partners in the opposite order, and of the first ones few have one that is not done.
+/// Rows of `t` have their partners in the opposite order; those of the first ten are done, but for two.
 pub async fn cross(sites: &[Site; 2]) {
     let rows = [
         "UPDATE t SET v = 2010 - id",
@@ -19,7 +19,7 @@ pub async fn cross(sites: &[Site; 2]) {
     }
 }
 
-/// `{t}` and `{u}` stand for the tables, `{,}` joins them: the plain server is made to read them in this order.
+/// `{t}` and `{u}` stand for the tables, `{,}` joins them: the plain server must read them in this order.
 fn texts(form: &str) -> [String; 2] {
     let with = |join: &str, index: &str| {
         let sql = form

@@ -200,7 +200,14 @@ async fn mysql_shards_copy_what_is_needed() {
     let mut pair = Pair::between(ours().await, theirs, "ahead")
         .await
         .in_any_order();
-    pair.corpus(&crate::reduction::sent_ahead::corpus()).await;
+    // MySQL sorts small copies where it reads the table by its index. The number of warnings is compared.
+    let corpus = crate::reduction::sent_ahead::corpus();
+    for line in corpus
+        .lines()
+        .filter(|l| !l.contains("/* MariaDB */") && *l != "SHOW WARNINGS")
+    {
+        pair.corpus(line).await;
+    }
     pair.check(500);
     let mut c = ours().await;
     c.query_drop("CREATE DATABASE sized; USE sized")

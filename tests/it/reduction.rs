@@ -106,7 +106,8 @@ const SMALL: [(&str, u64); 28] = [
         3,
     ),
     (
-        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE DATE(at) > CURDATE() + INTERVAL 1 DAY",
+        "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer \
+         WHERE DATE(at) > CURDATE() + INTERVAL 1 DAY",
         0,
     ),
     (

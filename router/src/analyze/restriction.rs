@@ -2,8 +2,8 @@
 //! advance: nothing that the statement can notice gets lost by it.
 //!
 //! Comparisons of columns with values of their own kind cannot fail or warn, and mean the same everywhere.
-//! Other conditions on one row need the session's settings and clock, and count only if no shard warns of them
-//! or fails. Leaving one out is always right.
+//! Other conditions on one row need the session's settings and clock, and count only if no shard warns of
+//! them or fails. Leaving one out is always right.
 
 mod kinds;
 mod of_row;

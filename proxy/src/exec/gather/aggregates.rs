@@ -54,6 +54,9 @@ pub(in crate::exec) async fn aggregates(
         Ok(true)
     };
     let is_quiet = in_time(worker, work).await?;
-    sources.close().await?;
+    match is_quiet {
+        true => sources.close().await?,
+        false => sources.abandon().await,
+    }
     Ok(is_quiet.then_some(budget.bytes))
 }

@@ -56,8 +56,8 @@ impl<'r> TableRead<'r> {
         }
     }
 
-    /// True if [`Self::select`] has a use for the table's indexes. A shard has fewer rows than one server, and
-    /// sooner goes through all of them, with locks, instead of looking up some.
+    /// True if [`Self::select`] has a use for the table's indexes. A shard has fewer rows than one server,
+    /// and sooner goes through all of them, with locks, instead of looking up some.
     pub fn wants_indexes(&self, locks: Locks) -> bool {
         let is_joined = !self.fetch.links.is_empty() && self.filter.is_some();
         let gains = match locks {
