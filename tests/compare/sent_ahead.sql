@@ -138,3 +138,8 @@ UPDATE p PARTITION (mid) JOIN b ON b.id = p.n SET p.n = p.n + 10
 DELETE FROM p PARTITION (mid, high) ORDER BY id LIMIT 1
 INSERT INTO p SELECT id + 20, n FROM p PARTITION (low)
 SELECT * FROM p ORDER BY id
+-- A search keeps its own index.
+CREATE TABLE f (id INT PRIMARY KEY, n INT, body TEXT, FULLTEXT (body)) COMMENT 'shard by hash(id)'
+INSERT INTO f VALUES (1, 1, 'apple'), (2, 2, 'cherry'), (3, 3, 'apple pie'), (4, 4, 'apple'), (5, 5, 'apple')
+sorted: SELECT f.id + 0 FROM f JOIN b ON b.v = f.id WHERE b.id < 4 AND MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) FOR UPDATE
+sorted: SELECT f.id + 0 FROM f LEFT JOIN b ON b.id = f.n WHERE MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) ORDER BY f.id LIMIT 2 FOR UPDATE

@@ -11,7 +11,7 @@ use crate::worker::Worker;
 use router::analyze::link::Link;
 use router::args::ParamRef;
 use router::plan::gather::Copied;
-use router::plan::gather::estimate::Estimate;
+use router::plan::gather::estimate::ReadEstimate;
 use router::plan::gather::key_set::KeySet;
 use router::plan::gather::schedule::KEY_SET_BYTES_MAX;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
@@ -65,10 +65,10 @@ pub(super) async fn keys(
 pub(super) async fn estimate(
     sources: &mut Sources<'_>,
     (query, bound): (Selected<'_>, Option<&Bound<'_>>),
-) -> Result<Estimate, Stop> {
+) -> Result<ReadEstimate, Stop> {
     let explain = [b"EXPLAIN FORMAT=TRADITIONAL ", query.select].concat();
     let shards = query.shards;
-    let mut largest = Estimate::default();
+    let mut largest = ReadEstimate::default();
     for shard in shards.iter().step_by(shards.len().saturating_sub(1).max(1)) {
         let conn = sources.conn(*shard).await?;
         let mut rows = start(conn, &explain, (query.params, bound)).await?;
@@ -82,7 +82,7 @@ pub(super) async fn estimate(
 }
 
 /// What the current line of an EXPLAIN expects.
-fn expected(plan: &RowStream) -> Estimate {
+fn expected(plan: &RowStream) -> ReadEstimate {
     let (columns, format) = (plan.columns(), RowFormat::Binary);
     let cell = |name: &str| {
         let n = columns.iter().position(|c| c.name == name)?;
@@ -98,7 +98,7 @@ fn expected(plan: &RowStream) -> Estimate {
         Some(ParamRef::Int(n)) => u64::try_from(n).unwrap_or(0),
         _ => text("rows").parse().unwrap_or(0),
     };
-    Estimate {
+    ReadEstimate {
         read,
         scans: matches!(text("type"), "ALL" | "index"),
         filters: text("Extra").contains("Using where"),

@@ -5,7 +5,7 @@ const UNINDEXED_ONE_OF: u64 = 10;
 
 /// What servers expect of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Estimate {
+pub struct ReadEstimate {
     /// Rows that they read.
     pub read: u64,
     /// No index answers a condition: they go through the table.
@@ -27,7 +27,7 @@ pub enum Locks {
     RowsRead(u64),
 }
 
-impl Estimate {
+impl ReadEstimate {
     /// Rows that the read gives.
     pub fn rows(self) -> u64 {
         match self.scans && self.filters {
@@ -38,8 +38,8 @@ impl Estimate {
 }
 
 /// Each read comes with [`super::fetch::TableFetch::yields_to`].
-pub(super) fn first_to_read(all: &[(Estimate, Option<u64>)], locks: Locks) -> Option<usize> {
-    let fewest = |fits: &dyn Fn(usize, Estimate) -> bool| {
+pub(super) fn first_to_read(all: &[(ReadEstimate, Option<u64>)], locks: Locks) -> Option<usize> {
+    let fewest = |fits: &dyn Fn(usize, ReadEstimate) -> bool| {
         let fitting = (0..all.len()).filter(|n| fits(*n, all[*n].0));
         fitting.min_by_key(|n| all[*n].0.rows())
     };
@@ -47,7 +47,7 @@ pub(super) fn first_to_read(all: &[(Estimate, Option<u64>)], locks: Locks) -> Op
     if let Some((own, e, few)) = leading.find_map(|(n, (e, few))| Some((n, e, (*few)?))) {
         // For a scan in the order of an index, servers expect as many rows as LIMIT says.
         let few = if e.scans { few } else { few.min(e.read) };
-        let is_cheap = |other: Estimate| !other.scans || locks == Locks::Nothing;
+        let is_cheap = |other: ReadEstimate| !other.scans || locks == Locks::Nothing;
         let other = fewest(&|n, other| n != own && is_cheap(other) && other.rows() <= few);
         return other.or(Some(own));
     }
@@ -63,15 +63,15 @@ pub(super) fn first_to_read(all: &[(Estimate, Option<u64>)], locks: Locks) -> Op
 mod tests {
     use super::*;
 
-    fn by_index(read: u64) -> Estimate {
-        Estimate {
+    fn by_index(read: u64) -> ReadEstimate {
+        ReadEstimate {
             read,
-            ..Estimate::default()
+            ..ReadEstimate::default()
         }
     }
 
-    fn scan(read: u64) -> Estimate {
-        Estimate {
+    fn scan(read: u64) -> ReadEstimate {
+        ReadEstimate {
             scans: true,
             filters: true,
             ..by_index(read)
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(first(by_index(1), by_index(2), locks), Some(0));
         assert_eq!(first(scan(1), scan(50), locks), Some(0));
         assert_eq!(first(scan(1), scan(50), Locks::Nothing), Some(1));
-        let sorted = Estimate {
+        let sorted = ReadEstimate {
             sorts: true,
             ..scan(9_000)
         };

@@ -1,7 +1,7 @@
 //! The order in which the fetches of a gather run, and what each asks for: the one with the fewest rows goes
 //! first, and its values find the rows of the next. Questions go out, answers come in; the proxy asks.
 
-use super::estimate::{Estimate, Locks, first_to_read};
+use super::estimate::{Locks, ReadEstimate, first_to_read};
 use super::fetch::TableFetch;
 use super::key_set::KeySet;
 use super::{Copied, GatherRoute, NO_LIMIT};
@@ -150,7 +150,7 @@ struct Pending<'r> {
     /// Links whose values are not known yet.
     open: Vec<&'r Link>,
     /// Rows that it would give now.
-    estimate: Option<Estimate>,
+    estimate: Option<ReadEstimate>,
 }
 
 /// The fetches of one execution.
@@ -232,7 +232,7 @@ impl<'r> Schedule<'r> {
     }
 
     /// The answer to [`FetchStep::Estimate`].
-    pub fn note_estimate(&mut self, estimate: Estimate) {
+    pub fn note_estimate(&mut self, estimate: ReadEstimate) {
         if let Some(asked) = self.pending.iter_mut().find(|p| p.estimate.is_none()) {
             asked.estimate = Some(estimate);
         }
