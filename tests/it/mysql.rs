@@ -5,6 +5,7 @@
 mod compared;
 mod dump;
 mod guests;
+mod locks;
 mod recovery;
 
 use crate::cluster::{connect, connect_as};
@@ -197,6 +198,19 @@ async fn mysql_shards_copy_what_is_needed() {
     for seed in crate::random::seeds().take(3) {
         crate::reduction::random::compare(seed, ours().await, connect(servers[2].port).await).await;
     }
+    let theirs = connect(servers[2].port).await;
+    let mut pair = Pair::between(ours().await, theirs, "ahead")
+        .await
+        .in_any_order();
+    // MySQL sorts small copies where it reads the table by its index. The number of warnings is compared.
+    let corpus = crate::reduction::sent_ahead::corpus();
+    for line in corpus
+        .lines()
+        .filter(|l| !l.contains("/* MariaDB */") && *l != "SHOW WARNINGS")
+    {
+        pair.corpus(line).await;
+    }
+    pair.check(500);
     let mut c = ours().await;
     c.query_drop("CREATE DATABASE sized; USE sized")
         .await
