@@ -92,7 +92,9 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
 fn can_fold(s: &Session, route: &MergeRoute) -> bool {
     let settings = &s.client.settings.all;
     if route.has_concat() {
-        return s.client.settings.sends_utf8() && settings.get("lc_messages").is_none();
+        let of_warnings = ["lc_messages", "max_error_count"];
+        return s.client.settings.sends_utf8()
+            && of_warnings.iter().all(|name| settings.get(name).is_none());
     }
     let results = settings.get("character_set_results").unwrap_or_default();
     let results = results.to_ascii_lowercase();

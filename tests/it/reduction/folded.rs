@@ -130,6 +130,12 @@ async fn long_answers_agree(ours: &mut Conn, theirs: &mut Conn) {
         "{error}"
     );
     assert_eq!(error_of(ours, sql).await.0, 3170, "it runs on copies now");
+    // Each of these texts is short enough for the proxy, but not all together.
+    let texts = ["GROUP_CONCAT(tx)"; 15].join(", ");
+    let set = "SET group_concat_max_len = 8000000";
+    ours.query_drop(set).await.unwrap();
+    let sql = format!("SELECT {texts} FROM wide");
+    assert_eq!(error_of(ours, &sql).await.0, 3170);
 }
 
 #[tokio::test]
@@ -176,5 +182,10 @@ async fn what_only_looks_like_folded_aggregates_agrees() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "unfolded").await;
     pair.corpus(LOOKALIKES).await;
+    // On MySQL this setting needs a privilege.
+    let few_warnings = "SET sql_select_limit = DEFAULT, max_error_count = 1\n\
+        SELECT GROUP_CONCAT(id), GROUP_CONCAT(g) FROM t\n\
+        SHOW WARNINGS";
+    pair.corpus(few_warnings).await;
     pair.check(300);
 }

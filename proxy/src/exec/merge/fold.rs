@@ -8,6 +8,7 @@ use self::row::{FoldError, FoldedRow};
 use super::group::Group;
 use super::value::Value;
 use crate::session::diagnostics::Diagnostics;
+use errors::ReadError;
 use router::plan::merge::{Combine, MergeRoute};
 use wire::cells::RowShape;
 
@@ -15,6 +16,8 @@ use wire::cells::RowShape;
 pub(super) const CUT_CODE: &str = "1260";
 /// Warnings of cuts whose texts are kept: as many as a session keeps.
 const CUTS_MAX: usize = 64;
+/// Bytes that the proxy joins for all values of one group; longer ones are joined by a server.
+const JOINED_BYTES_MAX: usize = 64 << 20;
 
 /// One aggregate, in the group that is under way.
 enum Aggregate {
@@ -106,15 +109,20 @@ impl Folds {
         row: FoldedRow<'_>,
     ) -> Result<(), FoldError> {
         self.rows += 1;
+        let mut held = 0;
         for (_, aggregate) in &mut self.all {
             match aggregate {
                 Aggregate::Double(running) => running.add(shape, row.bytes)?,
                 Aggregate::Concat(joined) => {
                     self.is_unsure |= !joined.add(shape, row, self.rows)?;
+                    held += joined.held();
                 }
             }
         }
-        Ok(())
+        match held > JOINED_BYTES_MAX {
+            true => Err(FoldError::Beyond(ReadError::NotFolded)),
+            false => Ok(()),
+        }
     }
 
     /// Gives the group its values. One that is NULL stays as the first row has it.

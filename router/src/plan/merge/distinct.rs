@@ -82,7 +82,10 @@ impl<'s, 'a> Finder<'s, 'a> {
     pub(super) fn combine_distinct(&mut self, piece: &Piece<'_>) -> Option<Combine> {
         let (call, _) = self.distinct_call(piece)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
+        // Servers divide a sum of different times to fewer digits than one of numbers.
+        let of_times = self.uses_column(piece, |c| c.base_type().contains("time"));
         match name.as_str() {
+            "AVG" if of_times => None,
             "COUNT" | "SUM" => Some(Combine::SumOfDifferent),
             "AVG" if !self.hides_digits(piece, call.arguments?) => self.average(call),
             _ => None,

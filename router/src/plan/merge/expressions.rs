@@ -116,13 +116,18 @@ impl<'a> Finder<'_, 'a> {
         (is_date && is_text).then_some(token)
     }
 
-    /// True if both are DATE_FORMAT of one column; their formats are compared in each execution.
-    pub(super) fn is_formatted_alike(&mut self, a: &Piece<'a>, b: &Piece<'a>) -> bool {
-        let formats = self.date_format(a, a.expr).zip(self.date_format(b, b.expr));
+    /// True if both are one expression of the same columns; their literals are compared in each execution.
+    pub(super) fn is_written_alike(&mut self, a: &Piece<'a>, b: &Piece<'a>) -> bool {
+        let (Some(x), Some(y)) = (self.copied(a), self.copied(b)) else {
+            return false;
+        };
         let mut columns = a.columns.iter().zip(&b.columns);
-        let is_alike = a.expr == b.expr && columns.all(|(a, b)| a.meaning == b.meaning);
-        let formats = formats.filter(|_| is_alike);
-        self.equal.extend(formats);
-        formats.is_some()
+        let is_alike = a.expr == b.expr
+            && x.end - x.start == y.end - y.start
+            && columns.all(|(a, b)| a.meaning == b.meaning);
+        if is_alike {
+            self.equal.extend((x.start..x.end).zip(y.start..y.end));
+        }
+        is_alike
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct Finder<'s, 'a> {
     pub items: Vec<Option<Key>>,
     /// Groups are taken as they come: no other shard has rows of them.
     pub has_whole_groups: bool,
-    /// Pairs of literals that were taken to be equal.
+    /// Pairs of tokens that were taken to be equal.
     pub equal: Vec<(u32, u32)>,
     /// The orders in which aggregates need the rows of a group.
     pub row_orders: Vec<RowOrder>,
@@ -387,6 +387,24 @@ impl<'s, 'a> Finder<'s, 'a> {
             self.a.instances[i].shows_quotients()
         });
         divides || by_view
+    }
+
+    /// True if a piece uses a column of a table of which something `holds`.
+    pub(super) fn uses_column(&self, piece: &Piece<'_>, holds: impl Fn(&Column) -> bool) -> bool {
+        let column = |c: &NamedColumn<'_>| match self.origin(c)? {
+            Origin::Column(i) => {
+                let table = self.a.instances[i].table()?;
+                table.definition.column(&c.name.last()?.value)
+            }
+            Origin::Value(_) => None,
+        };
+        piece.columns.iter().filter_map(column).any(holds)
+    }
+
+    /// True if a part of a piece may be computed from a floating-point column.
+    pub(super) fn computes_floats(&self, piece: &Piece<'_>, e: &Expr) -> bool {
+        !matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+            && self.uses_column(piece, |c| ["float", "double"].contains(&c.base_type()))
     }
 
     /// True for a column of type BIT.

@@ -209,6 +209,21 @@ impl<'s, 'a> Finder<'s, 'a> {
         })
     }
 
+    /// True if a value beside the folded ones changes in a temporary table, which one server may use where
+    /// shards sort: MIN and MAX of ZEROFILL get zeros there, and computed floating-point numbers are rounded.
+    pub(super) fn depends_on_plan(&self, columns: &[Combine]) -> bool {
+        let is_filled = |p: &Piece<'_>| self.uses_column(p, |c| c.data_type.contains("zerofill"));
+        let changes = |(n, combine): (usize, &Combine)| match (self.item(n), combine) {
+            (Some(p), Combine::First) => self.computes_floats(p, p.expr),
+            (Some(p), Combine::Min(..) | Combine::Max(..)) => {
+                let argument = self.aggregate(p, p.expr).and_then(|(_, e)| e);
+                is_filled(p) || argument.is_some_and(|e| self.computes_floats(p, e))
+            }
+            _ => false,
+        };
+        columns.iter().enumerate().any(changes)
+    }
+
     /// Adds the keys by which rows come within `groups`, which come in `order`.
     pub(super) fn fold(
         &mut self,

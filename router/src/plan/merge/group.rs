@@ -53,6 +53,9 @@ impl<'s, 'a> Finder<'s, 'a> {
             keys.push((groups[g].key.clone(), descending));
             sort.push((groups[g].tokens, descending));
         }
+        if (distinct.is_some() || !self.row_orders.is_empty()) && self.has_float_groups(&groups) {
+            return None;
+        }
         let mut group_also = None;
         if let Some(distinct) = &distinct {
             keys.push((distinct.key.clone(), false));
@@ -64,6 +67,7 @@ impl<'s, 'a> Finder<'s, 'a> {
             Some(rows) if distinct.is_some() || self.row_orders.iter().any(|o| *o != rows) => {
                 return None;
             }
+            Some(_) if self.depends_on_plan(&columns) => return None,
             Some(rows) => Some(Box::new(self.fold(&rows, (&groups, &order), &mut keys)?)),
             None => None,
         };
@@ -91,6 +95,12 @@ impl<'s, 'a> Finder<'s, 'a> {
             fold,
             equal: self.equal,
         })
+    }
+
+    /// True if groups may differ in more digits than their values show, which matters where rows are sorted.
+    fn has_float_groups(&self, groups: &[Group<'s, 'a>]) -> bool {
+        let mut pieces = groups.iter().map(|g| g.piece);
+        pieces.any(|p| self.computes_floats(p, p.expr))
     }
 
     /// What shards get behind their groups; with `sorts_also`, the client's ORDER BY stays behind `sort`.
@@ -209,7 +219,7 @@ impl<'s, 'a> Finder<'s, 'a> {
                 meant.is_some_and(|m| {
                     std::ptr::eq(m, g.piece)
                         || same(m, g.piece)
-                        || self.is_formatted_alike(m, g.piece)
+                        || self.is_written_alike(m, g.piece)
                 })
             };
             let key = match groups.iter().position(is) {
@@ -319,7 +329,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         if !class.has_aggregate {
             let is_group = groups
                 .iter()
-                .any(|g| std::ptr::eq(g.piece, piece) || self.is_formatted_alike(g.piece, piece));
+                .any(|g| std::ptr::eq(g.piece, piece) || self.is_written_alike(g.piece, piece));
             let by_groups = is_by_groups(piece, groups);
             let follows = class.is_of_one_row() && !class.effects.clock && by_groups;
             return (is_group || follows).then_some(Combine::First);

@@ -8,9 +8,6 @@ use router::plan::merge::{ColumnAt, FoldedText};
 use wire::Malformed;
 use wire::cells::{RowShape, is_bare};
 
-/// Bytes of one value that the proxy joins; longer ones are joined by a server.
-const JOINED_BYTES_MAX: usize = 64 << 20;
-
 /// How a character set counts the length of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unit {
@@ -146,7 +143,7 @@ impl Joined {
             unit: Unit::of(text(self.plan.charset)?, separator).ok_or_else(beyond)?,
             separator: separator.to_vec(),
             length_max: length(self.plan.length_max)?,
-            known_max: length(self.plan.packet_max)?.min(JOINED_BYTES_MAX),
+            known_max: length(self.plan.packet_max)?,
             rows_max: self.plan.limit.map_or(Ok(u64::MAX), number)?,
         })
     }
@@ -205,6 +202,11 @@ impl Joined {
             true => Err(FoldError::Beyond(ReadError::NotFolded)),
             false => Ok(true),
         }
+    }
+
+    /// Bytes of the value so far.
+    pub(super) fn held(&self) -> usize {
+        self.value.as_ref().map_or(0, Vec::len)
     }
 
     /// The value of the group; `None` for NULL.

@@ -54,6 +54,10 @@ impl<'a> Finder<'_, 'a> {
         };
         let columns = self.sorted_by(piece, list)?;
         let is_sorted = !columns.is_empty() || call.is_distinct;
+        // A server that keeps the rows joins the numbers of BIT values, and otherwise their bytes.
+        if is_sorted && self.uses_column(piece, |c| c.base_type() == "bit") {
+            return None;
+        }
         let order = match call.is_distinct {
             true => self.order_of_values(piece, list, columns)?,
             false => self.order_of_rows(columns)?,
