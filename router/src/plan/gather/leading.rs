@@ -51,8 +51,11 @@ impl Read<'_> {
     /// `None` unless FROM and WHERE can be run once more, to the same effect and to no other.
     pub(super) fn leading(self, a: &Analysis<'_>) -> Option<Leading> {
         let t = self.traits;
-        let is_repeatable = !t.of_session()
-            && !(t.calc_found_rows || t.reads_user_variables || t.last_insert_id || t.may_block)
+        let is_repeatable = !(t.of_session()
+            || t.calc_found_rows
+            || t.reads_user_variables
+            || t.last_insert_id
+            || t.may_block)
             && t.stored_calls == StoredCalls::Unknown;
         let pieces = a.blocks.iter().flat_map(|b| b.pieces());
         let mut classes = pieces.map(|p| a.class(p));
