@@ -104,9 +104,24 @@ async fn tables_that_refer_to_each_other_move_together() {
     let load = tokio::spawn(comes_and_goes(cluster.port, stop.clone()));
     start(&cluster, &["--drain", "s2"]);
     holds(&mut c).await;
+    // The last statement of each attempt waits, so that copies with the tables' names are put back.
+    let mut keeper = connect(crate::configured::servers_of(&cluster, 2)[1].port).await;
+    let places = [
+        "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+        "BEGIN",
+        "SELECT * FROM shardwright_sys.reshard WHERE direction = 'there' FOR UPDATE",
+    ];
+    run(&mut keeper, &places).await;
     for job in jobs(&cluster) {
         fine(&cluster, &["reshard", "rollback", &job["job"].to_string()]);
     }
+    wait(&cluster, "attempts that are given up", |jobs| {
+        let is_late = |t: &str| t.contains("longer than statements may wait");
+        jobs.iter()
+            .all(|j| j["trouble"].as_str().is_some_and(is_late))
+    });
+    holds(&mut c).await;
+    run(&mut keeper, &["COMMIT"]).await;
     wait(&cluster, "the way back", |jobs| jobs.is_empty());
     holds(&mut c).await;
     start(&cluster, &["--drain", "s2"]);
