@@ -85,10 +85,7 @@ pub(crate) async fn run(cx: Context) -> Result<(), Trouble> {
                 cx.meta.propose(forget, None).await?;
             }
             Duty::Leave => leave(&cx).await?,
-            Duty::Work if reshard.phase.is_switched() => {
-                arrival::on_all((&cx.servers, &catalog), &reshard).await?;
-                work(&cx, route()?, None).await?;
-            }
+            Duty::Work if reshard.phase.is_switched() => work(&cx, route()?, None).await?,
             Duty::Work => match cx.copying.clone().try_acquire_owned() {
                 Ok(turn) => work(&cx, route()?, Some(turn)).await?,
                 Err(_) => {
@@ -122,6 +119,10 @@ async fn work(
     route: Route,
     turn: Option<tokio::sync::OwnedSemaphorePermit>,
 ) -> Result<(), Trouble> {
+    // The last driver may have stopped behind a switch.
+    if let Some((catalog, now)) = cx.now().filter(|(_, now)| !now.phase.is_held()) {
+        arrival::on_all((&cx.servers, &catalog), &now).await?;
+    }
     let Some(mut work) = Work::begin(cx, route, turn).await? else {
         // The old copies may be the last ones: who drops them is a person, or the end of their time.
         let text = "a server has lost changes, or is another one by now: the old copies follow no more, \
