@@ -8,7 +8,7 @@ use crate::leave::only_there;
 use crate::moves::concerned;
 use crate::prepare::{beyond_copies, definition};
 use crate::table::{MovingTable, Route};
-use crate::{across, privileges, settings, triggers};
+use crate::{across, checks, privileges, settings, triggers};
 use catalog::reshard::{Moved, NewReshard, Reshard, ReshardPhase};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
@@ -222,8 +222,18 @@ async fn estimate(
     if let Some(model) = table.sources.first().or(table.holders.first()) {
         let mut conn = servers.plain(*model).await?;
         let create = definition(&mut conn, table).await?;
-        let beyond = beyond_copies(&create, Flavor::from_version(&conn.version));
-        obstacles.extend(beyond.map(|why| format!("{name} {why}")));
+        let flavor = Flavor::from_version(&conn.version);
+        obstacles.extend(beyond_copies(&create, flavor).map(|why| format!("{name} {why}")));
+        let has_both = !table.stays && table.targets.iter().any(|s| table.holders.contains(s));
+        if !flavor.mariadb
+            && has_both
+            && let Some(check) = checks::named(&create, &name.table, flavor)
+        {
+            obstacles.push(format!(
+                "{name} has the CHECK {check}, and MySQL allows that name once beside its new copy: \
+                 drop the constraint, and add it again without a name"
+            ));
+        }
     }
     // A shard that is drained gets an empty copy, for which a full disk has room.
     let gets_rows = |shard: &&ShardId| match &table.to {

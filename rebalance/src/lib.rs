@@ -16,6 +16,7 @@ mod arrival;
 mod attempt;
 mod cascade;
 mod changing;
+mod checks;
 mod conns;
 mod copy;
 mod counters;

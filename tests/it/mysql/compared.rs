@@ -27,7 +27,8 @@ pub(super) async fn a_copy_with_the_same_text_differs(
             if is_there(&all[0]) {
                 return all[0]["job"].to_string();
             }
-            let may_come = all[0]["phase"] != "switched" && Instant::now() < until;
+            let may_come = all[0]["phase"] != "switched" || what == "the end";
+            let may_come = may_come && Instant::now() < until;
             assert!(may_come, "{what}: {all:#}");
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -50,4 +51,28 @@ pub(super) async fn a_copy_with_the_same_text_differs(
     assert_eq!(ctl(&["cancel", &job]).0, 0);
     wait("the end", &Value::is_null);
     c.query_drop("DROP TABLE m.fine").await.unwrap();
+
+    let create = "CREATE TABLE m.checked (id INT PRIMARY KEY, CONSTRAINT small CHECK (id < 9)) \
+                  SHARD BY SINGLE ON s1";
+    c.query_drop(create).await.unwrap();
+    let start = [
+        "start",
+        "--auto",
+        "--wait",
+        "--rule",
+        "m.checked",
+        "HASH (id) ON (s1, s2)",
+    ];
+    let (code, said) = ctl(&start);
+    assert!(code != 0 && said.contains("the CHECK `small`"), "{said}");
+    let unnamed = "ALTER TABLE m.checked DROP CHECK small, ADD CHECK (id < 9)";
+    c.query_drop(unnamed).await.unwrap();
+    let (code, said) = ctl(&start);
+    assert_eq!(code, 0, "{said}");
+    let job = wait("the way back", &|j| !j.is_null());
+    assert_eq!(ctl(&["finish", &job, "--yes"]).0, 0);
+    wait("the end", &Value::is_null);
+    let refused = c.query_drop("INSERT INTO m.checked VALUES (9)").await;
+    assert!(refused.unwrap_err().to_string().contains("3819"));
+    c.query_drop("DROP TABLE m.checked").await.unwrap();
 }
