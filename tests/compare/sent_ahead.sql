@@ -124,6 +124,15 @@ DELETE FROM x WHERE n IN (SELECT id FROM y WHERE n % 50 = 0) ORDER BY id LIMIT 3
 INSERT INTO b SELECT x.id, y.id FROM x JOIN y ON y.id = x.n WHERE y.n > 99 ORDER BY x.id LIMIT 3
 SELECT * FROM b ORDER BY id
 SELECT SUM(id) FROM x
+-- The session sorts by more of a text than servers usually do.
+CREATE TABLE l (id INT PRIMARY KEY, n INT, s VARCHAR(1200)) COMMENT 'shard by hash(id)'
+INSERT INTO l SELECT id, n, CONCAT(REPEAT('a', 1100), 900 - id) FROM y
+SET max_sort_length = 9000
+SELECT l.id FROM l JOIN y ON y.id = l.n ORDER BY s, l.id LIMIT 3 /* any join order */
+SELECT l.id FROM l LEFT JOIN y ON y.id = l.n ORDER BY s, l.id LIMIT 3
+DELETE FROM l ORDER BY s, id LIMIT 3
+SELECT MAX(id) FROM l
+SET max_sort_length = DEFAULT
 -- PARTITION
 CREATE TABLE p (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)' PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (4), PARTITION mid VALUES LESS THAN (7), PARTITION high VALUES LESS THAN MAXVALUE)
 INSERT INTO p VALUES (1, 8), (2, 7), (3, 6), (4, 5), (5, 4), (6, 3), (7, 2), (8, 1)

@@ -16,6 +16,7 @@ mod leading;
 mod objection;
 pub(super) mod on_session;
 mod pass;
+pub(super) mod probe;
 mod reduce;
 pub(super) mod request;
 pub(super) mod rows;

@@ -3,7 +3,7 @@
 
 use super::gather::definition::columns_of;
 use super::gather::scratch::{Scratch, copying};
-use super::gather::{aggregates::aggregates, within};
+use super::gather::{aggregates::aggregates, probe, within};
 use super::merge::Merged;
 use super::request::Request;
 use super::{Run, write};
@@ -85,10 +85,16 @@ async fn filled(
     let filling = aggregates(session, scratch, (run.catalog, route, run.bound), time);
     let is_too_much =
         |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
-    match unless_ended(&s.worker, &s.io, &s.client.info, within(limit, filling)).await? {
-        Err(Stop::Error(e)) if route.is_linked && is_too_much(&e) => Ok(None),
-        filled => filled,
-    }
+    let bytes = match unless_ended(&s.worker, &s.io, &s.client.info, within(limit, filling)).await?
+    {
+        Err(Stop::Error(e)) if route.is_linked && is_too_much(&e) => None,
+        filled => filled?,
+    };
+    let Some(copies) = route.copies.as_ref().filter(|_| bytes.is_some()) else {
+        return Ok(bytes);
+    };
+    let cut = probe::cut_in_repeated_hour(s, scratch, copies).await?;
+    Ok(bytes.filter(|_| cut.is_none()))
 }
 
 /// Parts of the client's text are sent beside names of ours, and values go on as they come.

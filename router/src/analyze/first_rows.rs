@@ -14,6 +14,8 @@ pub struct FirstRows {
     pub order: Vec<(String, bool)>,
     /// They are a whole primary key: no rows tie.
     pub is_total: bool,
+    /// One of them is a text or bytes, of which a session may sort by more or less (max_sort_length).
+    pub sorts_texts: bool,
     /// LIMIT; `None` for one row.
     pub limit: Option<Source>,
     /// Rows before those of LIMIT.
@@ -67,7 +69,16 @@ impl<'a> Analysis<'a> {
             .flat_map(|t| &t.definition.unique_keys);
         let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty());
         let is_sorted_by = |column: &String| order.iter().any(|(c, _)| c == column);
+        let table = self.instances[i].table();
+        let mut sorting = order
+            .iter()
+            .filter_map(|(c, _)| table?.definition.column(c));
         Some(FirstRows {
+            sorts_texts: sorting.any(|c| {
+                ["char", "binary"]
+                    .iter()
+                    .any(|t| c.base_type().ends_with(t))
+            }),
             is_total: primary.is_some_and(|k| k.columns.iter().all(is_sorted_by)),
             order,
             limit: number(limit)?,

@@ -29,6 +29,8 @@ pub struct Restriction {
     pub values: Option<Vec<(Source, ComparedKind)>>,
     /// Otherwise, a shard can compute it under the session's settings.
     pub is_of_row: bool,
+    /// Those of its columns that are of the type TIMESTAMP.
+    pub timestamps: Vec<String>,
 }
 
 /// The conditions that a row of an instance must satisfy, with rows of others, to matter.
@@ -89,11 +91,15 @@ impl<'a> Analysis<'a> {
         let mut kinds = Kinds::new(&table.definition, self.tokens);
         let values = kinds.predicate(piece.expr).map(|()| kinds.values);
         let is_of_row = self.is_of_row(piece, table);
+        let defined = columns.iter().flat_map(|(_, c)| table.definition.column(c));
+        let timestamps = defined.filter(|c| c.base_type() == "timestamp");
+        let timestamps = timestamps.map(|c| c.name.clone()).collect();
         (values.is_some() || is_of_row).then_some(Restriction {
             tokens,
             columns,
             values,
             is_of_row,
+            timestamps,
         })
     }
 }

@@ -9,6 +9,7 @@ pub mod leading;
 mod locking;
 pub mod opened_once;
 mod partition_clause;
+mod repeated_hour;
 mod route;
 pub mod schedule;
 pub mod searches;

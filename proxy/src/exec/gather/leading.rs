@@ -7,17 +7,14 @@
 use super::copying::Locking;
 use super::fill::Filled;
 use super::pass::{self, Passed};
+use super::probe;
 use super::scratch::{Scratch, copying};
-use super::select::start;
 use crate::exec::Run;
-use crate::exec::bound::Bound;
-use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Session, Stop};
 use errors::{Cause, ReadError};
 use router::plan::gather::GatherRoute;
 use router::plan::gather::estimate::Locks;
 use router::plan::gather::leading::{LeadingRoute, LeadingRows};
-use shard::{RowStream, ServerConn, ShardError, StreamEnd};
 use std::collections::HashMap;
 
 /// Leading rows of the first pass without locks, at least.
@@ -141,7 +138,7 @@ async fn check(
 ) -> Result<Shown, Stop> {
     let (own, select) = (copying(&s.worker), leading.first_keys(rows));
     scratch.conn()?.plan_session(&own, None);
-    let Some(first) = keys(s, scratch, (select.as_bytes(), &[]), None).await? else {
+    let Some(first) = probe::values(s, scratch, (select.as_bytes(), &[]), None).await? else {
         return Ok(Shown::Useless);
     };
     let are_all = (first.len() as u64) < rows;
@@ -150,7 +147,7 @@ async fn check(
     }
     scratch.conn_for(&s.client)?;
     let answer = (&leading.answer.text[..], &leading.answer.params[..]);
-    let answer = keys(s, scratch, answer, run.bound).await?;
+    let answer = probe::values(s, scratch, answer, run.bound).await?;
     scratch.conn()?.plan_session(&own, None);
     let Some(answer) = answer else {
         return Ok(Shown::Useless);
@@ -164,36 +161,4 @@ async fn check(
         None if are_all => Shown::Enough(filled, rows),
         None => Shown::TooFew,
     })
-}
-
-/// The values of a query with one column and a LIMIT; `None` if it warns or fails.
-async fn keys(
-    s: &Session,
-    scratch: &mut Scratch,
-    (select, params): (&[u8], &[u16]),
-    bound: Option<&Bound<'_>>,
-) -> Result<Option<Vec<Vec<u8>>>, Stop> {
-    let (_, login) = scratch.origin()?;
-    let conn = scratch.conn()?;
-    let ending = Ending::with_client(login, conn.thread_id);
-    let started = start(conn, select, (params, bound));
-    let rows = match unless_ended(&s.worker, &s.io, &s.client.info, started).await? {
-        Err(Stop::Server(_)) => return Ok(None),
-        rows => rows?,
-    };
-    Ok(ending
-        .waits(&s.io, &s.client.info, quiet_rows(conn, rows))
-        .await?)
-}
-
-async fn quiet_rows(
-    conn: &mut ServerConn,
-    mut rows: RowStream,
-) -> Result<Option<Vec<Vec<u8>>>, ShardError> {
-    let mut all = Vec::new();
-    while rows.next(conn).await? {
-        all.push(rows.row().to_vec());
-    }
-    let is_quiet = matches!(rows.end(), Some(StreamEnd::Rows(end)) if end.warnings == 0);
-    Ok(is_quiet.then_some(all))
 }

@@ -3,6 +3,7 @@
 use super::copying::{Copying, Locking, Progress, reads_of};
 use super::fill::{Budget, Filled};
 use super::first_locked;
+use super::probe;
 use super::scratch::Scratch;
 use super::source::Sources;
 use crate::exec::Run;
@@ -17,7 +18,7 @@ use std::time::Duration;
 pub(super) enum Passed {
     /// With all its rows.
     Filled(Filled),
-    /// A shard has warned of a condition on this table, or failed at it.
+    /// A shard has warned of a condition on this table or failed at it, or the copy may judge it otherwise.
     Objected(TableName),
     /// A trial has got no connections in time.
     NotTried,
@@ -76,6 +77,9 @@ pub(super) async fn run(
                 }
             }
         }
+    }
+    if let Some(table) = probe::cut_in_repeated_hour(s, scratch, route).await? {
+        return Ok(Passed::Objected(table));
     }
     let views = scratch.compute_views(&s.worker, &s.client, (run.catalog, route));
     unless_ended(&s.worker, &s.io, &s.client.info, views).await??;

@@ -48,12 +48,15 @@ async fn passes(
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
 ) -> Result<Filled, Stop> {
+    let mut route = Cow::Borrowed(route);
+    if s.client.settings.all.get("max_sort_length").is_some() {
+        route.to_mut().keep_limits_by_texts();
+    }
     if route.leading.is_some()
-        && let Some(filled) = Box::pin(leading::copy(s, scratch, (route, locking), run)).await?
+        && let Some(filled) = Box::pin(leading::copy(s, scratch, (&route, locking), run)).await?
     {
         return Ok(filled);
     }
-    let mut route = Cow::Borrowed(route);
     // Shards object once to each table at most.
     for _ in 0..=route.tables.len() {
         match pass::run(s, scratch, (&route, locking), run).await? {

@@ -10,6 +10,7 @@ use crate::args::Args;
 use crate::plan::filter::FilterText;
 use catalog::{Table, TableName};
 use sql::ident::{quote_name, quote_qualified};
+use std::collections::BTreeSet;
 
 /// Uses of one table whose conditions are put together.
 const USES_MAX: usize = 16;
@@ -42,10 +43,16 @@ pub struct TableFetch {
     pub first: Option<String>,
     /// No rows tie in that order: the first ones of the copy are those that the statement uses.
     pub is_total: bool,
+    /// That order is by a text.
+    pub sorts_texts: bool,
     /// The filter needs the session's settings and clock, and a shard may warn of it or fail.
     pub needs_session: bool,
     /// The filter has all restrictions of its instances.
     pub is_exact: bool,
+    /// The TIMESTAMP columns that the filter has conditions on.
+    pub timestamps: BTreeSet<String>,
+    /// Of rows that repeat each other, the filter takes one.
+    pub leaves_repeats: bool,
     /// For the leading table of a join: another table goes first if it has no more rows than this.
     pub yields_to: Option<u64>,
 }
@@ -123,11 +130,15 @@ impl Uses {
             return each;
         }
         let needs_session = each.iter().any(|f| f.needs_session);
+        let timestamps = each.iter().flat_map(|f| f.timestamps.clone()).collect();
+        let leaves_repeats = each.iter().any(|f| f.leaves_repeats);
         let filters: Option<Vec<_>> = each.into_iter().map(|f| f.filter).collect();
         vec![TableFetch {
             serves: self.0.iter().map(|u| u.instance).collect(),
             needs_session: needs_session && filters.is_some(),
             filter: filters.and_then(|all| FilterText::joined(all, " OR ")),
+            timestamps,
+            leaves_repeats,
             ..TableFetch::default()
         }]
     }
@@ -136,12 +147,14 @@ impl Uses {
 impl TableUse {
     fn fetch(&self, args: &Args<'_>, with_session: bool) -> TableFetch {
         let (mut sent, mut needs_session) = (Vec::new(), false);
+        let mut timestamps = BTreeSet::new();
         for r in &self.restrictions {
             if let Some(quiet) = FilterText::of(r, args) {
                 sent.push(quiet);
             } else if with_session && let Some(computed) = FilterText::in_session(r, args) {
                 sent.push(computed);
                 needs_session = true;
+                timestamps.extend(r.timestamps.iter().cloned());
             }
         }
         let is_exact = sent.len() == self.restrictions.len();
@@ -156,8 +169,11 @@ impl TableUse {
             links: self.links.clone(),
             first: first.and_then(|f| Some(order_and_limit(&f.order, rows_of(f, args)?))),
             is_total: first.is_some_and(|first| first.is_total),
+            sorts_texts: first.is_some_and(|first| first.sorts_texts),
             needs_session,
             is_exact,
+            timestamps,
+            leaves_repeats: is_exact && self.different.is_some(),
             yields_to: None,
         }
     }

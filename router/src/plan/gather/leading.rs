@@ -128,6 +128,10 @@ impl LeadingRoute {
         &self.plan.table
     }
 
+    pub(super) fn sorts_texts(&self) -> bool {
+        self.plan.of.first.sorts_texts
+    }
+
     /// Gives the keys of the first rows of its copy, in UTF-8. Each shard has sent as many, so they are the
     /// first of all.
     pub fn first_keys(&self, rows: u64) -> String {

@@ -104,6 +104,21 @@ impl GatherRoute {
         self.leading = None;
     }
 
+    /// For a session with a max_sort_length of its own: shards, which sort by the usual one, would take other
+    /// rows for the first.
+    pub fn keep_limits_by_texts(&mut self) {
+        for copied in &mut self.tables {
+            let all = copied
+                .fetches
+                .iter_mut()
+                .chain(copied.quiet.iter_mut().flatten());
+            for fetch in all.filter(|f| f.sorts_texts) {
+                (fetch.first, fetch.is_total) = (None, false);
+            }
+        }
+        self.leading.take_if(|l| l.sorts_texts());
+    }
+
     /// Where the PARTITION clauses stand that the shards get.
     pub fn partition_clauses(&self) -> Vec<TokenRange> {
         let tables = self.tables.iter();
