@@ -44,15 +44,15 @@ bench() { # test, port, database, clients, command
 }
 rate() { awk '/transactions:/ { gsub(/\(/, "", $3); sum += $3 } END { print sum }'; }
 
-# Each table begins on the first shard. Those of `inserts` get no triggers of mode compensating by `pairs`.
-for db in {inserts,pairs}{1,2,3}; do
-  sql "CREATE DATABASE $db; CREATE SHARDING RULE FOR $db.sbtest1 HASH (id) ON (s1)"
-  quietly bench oltp_insert $port "$db" 1 prepare
-done
 quietly "$bin/shardwright" quickstart --add-shards 2 --dir "$dir/q" --admin-port $admin
-for n in 2 3; do
-  on="HASH (id) ON ($(seq -s, -f 's%g' $n))"
-  quietly ctl reshard start --rule inserts$n.sbtest1 "$on" --rule pairs$n.sbtest1 "$on" --auto --wait
+# Each table begins on the first shard, when the others have left it: tables that are placed alike move together.
+for n in 3 2 1; do
+  for db in inserts$n pairs$n; do
+    sql "CREATE DATABASE $db; CREATE SHARDING RULE FOR $db.sbtest1 HASH (id) ON (s1)"
+    quietly bench oltp_insert $port "$db" 1 prepare
+  done
+  [ $n -gt 1 ] || break
+  quietly ctl reshard start --rule inserts$n.sbtest1 "HASH (id) ON ($(seq -s, -f 's%g' $n))" --auto --wait
   quietly ctl reshard finish "$(ctl reshard status --output json | field job)" --yes
   wait_until is_over
 done
