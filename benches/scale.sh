@@ -2,13 +2,13 @@
 # Do writes grow with the shards? Each shard's server gets the same small part of a CPU, so that few cores show it:
 # oltp_insert on 1, 2 and 3 shards, grown by redistribution, beside the same servers without a proxy; and transactions
 # of two inserts, which mostly cross shards. All take turns in each round, since a machine's speed drifts by more than
-# what is to be measured; figures are medians of the rounds.
+# what is to be measured; figures are means of the rounds.
 #
 #   [BIN=target/release] benches/scale.sh [-p percent of a CPU for each server] [-s seconds] [-r rounds] [-c clients for each shard]
 #
 # Needs: root, mariadb-server, sysbench, $BIN/{shardwright,shardctl}. Everything on loopback.
 set -euo pipefail
-percent=15 seconds=3 rounds=9 clients=24
+percent=15 seconds=2 rounds=24 clients=24
 while getopts p:s:r:c: o; do case $o in
   p) percent=$OPTARG ;; s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; c) clients=$OPTARG ;;
   *) exit 2 ;; esac; done
@@ -78,22 +78,23 @@ for round in $(seq "$rounds"); do
   done
 done >"$dir/rates"
 # Last: a server has their rows to clear away afterwards.
-for round in $(seq $(((rounds + 2) / 3))); do
+for round in $(seq $(((rounds + 5) / 6))); do
   for n in 1 2 3; do echo "$round pairs $n $(pairs $n)"; done
 done >>"$dir/rates"
 
-# The median of an expression in rate(kind, shards) over the rounds that have a kind.
-median() { # kind, expression
-  awk -v of="$1" '{ rates[$1, $2, $3] = $4; if ($2 == of) last = $1 }
-    function rate(kind, n) { return rates[round, kind, n] }
-    function factor(kind, n) { return rate(kind, n) / rate(kind, 1) }
-    END { for (round = 1; round <= last; round++) print '"$2"' }' "$dir/rates" |
-    sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'
-}
-printf '%-6s %18s %7s %14s %7s %6s %14s %7s\n' shards 'through the proxy' factor 'servers alone' factor ratio 'two inserts' factor
-for n in 1 2 3; do
-  figures() { median "$1" "rate(of, $n)"; median "$1" "factor(of, $n)"; }
-  ratio=$(median alone "factor(\"inserts\", $n) / factor(of, $n)")
-  # shellcheck disable=SC2046
-  printf '%-6s %16.0f/s %7.2f %12.0f/s %7.2f %6.2f %12.0f/s %7.2f\n' $n $(figures inserts) $(figures alone) "$ratio" $(figures pairs)
-done
+# The error is that of the ratio's mean, from how the rounds differ.
+awk '{ rate[$1, $2, $3] = $4; sum[$2, $3] += $4; rounds[$2] = $1 }
+  function mean(kind, n) { return sum[kind, n] / rounds[kind] }
+  function factor(kind, n) { return mean(kind, n) / mean(kind, 1) }
+  function share(round, n) { return rate[round, "inserts", n] / rate[round, "alone", n] }
+  END {
+    printf "%-6s %18s %7s %14s %7s %6s %6s %14s %7s\n", "shards", "through the proxy", "factor", "servers alone", "factor",
+      "ratio", "error", "two inserts", "factor"
+    for (n = 1; n <= 3; n++) {
+      ratio = factor("inserts", n) / factor("alone", n)
+      squares = 0
+      for (round = 1; round <= rounds["alone"]; round++) squares += (share(round, n) / share(round, 1) - ratio) ^ 2
+      printf "%-6s %16.0f/s %7.2f %12.0f/s %7.2f %6.2f %6.2f %12.0f/s %7.2f\n", n, mean("inserts", n), factor("inserts", n),
+        mean("alone", n), factor("alone", n), ratio, sqrt(squares) / rounds["alone"], mean("pairs", n), factor("pairs", n)
+    }
+  }' "$dir/rates"
