@@ -23,6 +23,10 @@ area! {
     ReplaceSharded { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "CREATE OR REPLACE of {table}, which is on several shards, is not supported; DROP it first";
 
+    /// The old table would stay behind on its shard.
+    ReplaceElsewhere { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE OR REPLACE of {table} on another shard than it is on is not supported; DROP it first";
+
     /// Rows of the SELECT would have to be split by the sharding key.
     SelectIntoSharded { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "CREATE TABLE ... SELECT cannot fill {table} on several shards with foreign keys or with parameters; \

@@ -310,6 +310,10 @@ async fn tables_change_their_names_on_all_shards_at_once() {
     }
     let taken = error_of(&mut c, "ALTER TABLE here RENAME TO there").await;
     assert_eq!(taken.0, 1050);
+    let elsewhere = "CREATE OR REPLACE TABLE here (id INT) SHARD BY SINGLE ON s2";
+    assert_eq!(error_of(&mut c, elsewhere).await.0, 1235);
+    let in_place = "CREATE OR REPLACE TABLE there (id INT) SHARD BY SINGLE ON s2";
+    c.query_drop(in_place).await.unwrap();
     for sql in ["RENAME TABLE ra TO old", "RENAME TABLE other TO ra"] {
         c.query_drop(sql).await.unwrap();
     }

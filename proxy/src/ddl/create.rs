@@ -9,7 +9,7 @@ use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
 use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
 use futures_util::future::try_join_all;
 use router::names::{Common, named};
-use router::plan::ddl::check::check_definition;
+use router::plan::ddl::check::{check_definition, check_replaced};
 use router::plan::ddl::steps::JobStep;
 use schema::size::of_table;
 use schema::users::Spread;
@@ -66,6 +66,9 @@ impl Change<'_> {
         }
         let rule = self.rule_for(t, &name, run.text)?;
         let (shards, by) = self.placement_for(t, &name, rule, run)?;
+        if let Some(old) = self.find(&name) {
+            check_replaced(&old, &shards)?;
+        }
         for fk in &t.foreign_keys {
             self.check_new_reference(&name, &by, fk)?;
         }

@@ -3,6 +3,7 @@
 use crate::Refusal;
 use crate::functions::{Effects, effects};
 use crate::traits::{Traits, is_word};
+use catalog::{Placement, ShardId, Table};
 use errors::DdlError;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
@@ -74,5 +75,16 @@ pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     match Traits::of(text, tokens).named_locks {
         true => Err(DdlError::LockInRoutine.into()),
         false => Ok(()),
+    }
+}
+
+/// Refuses a CREATE OR REPLACE on these shards that would not reach the `old` table.
+pub fn check_replaced(old: &Table, shards: &[ShardId]) -> Result<(), Refusal> {
+    match old.placement {
+        Placement::Single(shard) if !shards.contains(&shard) => {
+            let table = old.name.to_string();
+            Err(DdlError::ReplaceElsewhere { table }.into())
+        }
+        _ => Ok(()),
     }
 }
