@@ -70,6 +70,10 @@ async fn tables_of_several_shards_are_all_listed() {
             "{all}: {code} {text}"
         );
     }
+    c.query_drop("USE information_schema").await.unwrap();
+    c.query_drop("DO 1").await.unwrap();
+    let counted = error_of(&mut c, "DO (SELECT COUNT(*) FROM tables)").await;
+    assert_eq!(counted.0, 1235);
     c.query_drop("USE home1").await.unwrap();
     let own: Vec<String> = c
         .query(format!("{TABLES} WHERE table_schema = DATABASE()"))

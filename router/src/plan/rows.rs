@@ -91,7 +91,7 @@ impl Read<'_> {
             }
             (_, common) => self.other(statement, &common)?,
         };
-        let plan = match names.information_schema && !matches!(statement, Statement::Explain(_)) {
+        let plan = match self.asks_schema(statement) {
             true => self.with_schema(plan, analysis.as_ref())?,
             false => plan,
         };
@@ -372,8 +372,18 @@ impl Read<'_> {
             Common::Apart(..) | Common::Sharded(_) => false,
         };
         let may_be_copied = self.traits.named_locks && !self.names.tables.is_empty();
-        self.names.information_schema && !matches!(statement, Statement::Explain(_))
-            || parseable(statement) && (!by_names || may_be_copied)
+        self.asks_schema(statement) || parseable(statement) && (!by_names || may_be_copied)
+    }
+
+    /// True if the statement may read information_schema. A DO does so in a subquery alone.
+    fn asks_schema(self, statement: &Statement) -> bool {
+        let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
+        self.names.information_schema
+            && match statement {
+                Statement::Explain(_) => false,
+                Statement::Do => has(b"SELECT") || has(b"TABLE"),
+                _ => true,
+            }
     }
 
     /// True for SQL_CALC_FOUND_ROWS on MySQL, where each shard would warn that it is deprecated.

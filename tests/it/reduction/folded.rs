@@ -147,13 +147,13 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
     let ours = || connect_as(proxy.port, "app", "pw");
     let theirs = || connect(plain().shard_port);
     agrees(
-        Pair::between(ours().await, theirs().await, "folded").await,
+        Pair::between(ours().await, theirs().await, "aggregates_folded").await,
         true,
     )
     .await;
     let (mut ours, mut theirs) = (ours().await, theirs().await);
     for c in [&mut ours, &mut theirs] {
-        c.query_drop("USE folded").await.unwrap();
+        c.query_drop("USE aggregates_folded").await.unwrap();
     }
     for sql in [
         "SELECT g, SUM(d * ?), STD(v + ?) FROM t WHERE v > ? GROUP BY g ORDER BY g LIMIT ?",
