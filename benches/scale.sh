@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Do writes grow with the shards? Each shard's server gets the same small part of a CPU, so that few cores show it:
-# oltp_insert on 1, 2 and 3 shards, grown by redistribution, beside the same servers without a proxy; and transactions
-# of two inserts, which mostly cross shards. All take turns in each round, since a machine's speed drifts by more than
-# what is to be measured; figures are means of the rounds.
+# oltp_insert on 1, 2 and 3 shards, grown by redistribution, beside the same servers without a proxy (each with clients
+# of its own, and with clients that choose a server for each row); and transactions of two inserts, which mostly cross
+# shards. All take turns in each round, since a machine's speed drifts by more than what is to be measured;
+# figures are means of the rounds.
 #
 #   [BIN=target/release] benches/scale.sh [-p percent of a CPU for each server] [-s seconds] [-r rounds] [-c clients for each shard]
 #
@@ -66,6 +67,10 @@ done
 
 inserts() { bench oltp_insert $port "inserts$1" $((clients * $1)) run | rate; }
 pairs() { bench benches/two_inserts.lua $port "pairs$1" $((clients * $1)) run | rate; }
+routed() {
+  bench benches/routed_insert.lua "$(for i in $(seq "$1"); do port_of "s$i"; echo; done | xargs | tr ' ' ,)" "alone$1" \
+    $((clients * $1)) run | rate
+}
 alone() {
   for i in $(seq "$1"); do bench oltp_insert "$(port_of "s$i")" "alone$1" "$clients" run >"$dir/alone$i" & done
   wait
@@ -73,7 +78,7 @@ alone() {
 }
 for round in $(seq "$rounds"); do
   for n in 1 2 3; do
-    [ $((round % 2)) = 0 ] && order="inserts alone" || order="alone inserts"
+    [ $((round % 2)) = 0 ] && order="inserts alone routed" || order="routed alone inserts"
     for kind in $order; do echo "$round $kind $n $($kind $n)"; done
   done
 done >"$dir/rates"
@@ -88,13 +93,14 @@ awk '{ rate[$1, $2, $3] = $4; sum[$2, $3] += $4; rounds[$2] = $1 }
   function factor(kind, n) { return mean(kind, n) / mean(kind, 1) }
   function share(round, n) { return rate[round, "inserts", n] / rate[round, "alone", n] }
   END {
-    printf "%-6s %18s %7s %14s %7s %6s %6s %14s %7s\n", "shards", "through the proxy", "factor", "servers alone", "factor",
-      "ratio", "error", "two inserts", "factor"
+    printf "%-6s %18s %7s %14s %7s %6s %6s %18s %7s %14s %7s\n", "shards", "through the proxy", "factor", "servers alone", "factor",
+      "ratio", "error", "routed by clients", "factor", "two inserts", "factor"
     for (n = 1; n <= 3; n++) {
       ratio = factor("inserts", n) / factor("alone", n)
       squares = 0
       for (round = 1; round <= rounds["alone"]; round++) squares += (share(round, n) / share(round, 1) - ratio) ^ 2
-      printf "%-6s %16.0f/s %7.2f %12.0f/s %7.2f %6.2f %6.2f %12.0f/s %7.2f\n", n, mean("inserts", n), factor("inserts", n),
-        mean("alone", n), factor("alone", n), ratio, sqrt(squares) / rounds["alone"], mean("pairs", n), factor("pairs", n)
+      printf "%-6s %16.0f/s %7.2f %12.0f/s %7.2f %6.2f %6.2f %16.0f/s %7.2f %12.0f/s %7.2f\n", n, mean("inserts", n), factor("inserts", n),
+        mean("alone", n), factor("alone", n), ratio, sqrt(squares) / rounds["alone"], mean("routed", n), factor("routed", n),
+        mean("pairs", n), factor("pairs", n)
     }
   }' "$dir/rates"

@@ -1,0 +1,27 @@
+-- oltp_insert by a client that chooses a server for each row itself, as evenly and as blindly as a hash does.
+sysbench.cmdline.options = {
+  tables = {"Not used; as for oltp_insert", 1},
+  table_size = {"The largest value of k", 1000},
+}
+
+function thread_init()
+  local driver, seen = sysbench.sql.driver(), {}
+  servers = {}
+  -- Connections go to the ports in turn, of all threads together.
+  while #servers < #sysbench.opt.mysql_port do
+    local connection = driver:connect()
+    local port = connection:query_row("SELECT @@port")
+    if seen[port] then
+      connection:disconnect()
+    else
+      seen[port], servers[#servers + 1] = true, connection
+    end
+  end
+end
+
+function event()
+  servers[sysbench.rand.uniform(1, #servers)]:query(string.format(
+    "INSERT INTO sbtest1 (id, k, c, pad) VALUES (0, %d, '%s', '%s')",
+    sysbench.rand.default(1, sysbench.opt.table_size), sysbench.rand.string(string.rep("#", 119)),
+    sysbench.rand.string(string.rep("#", 59))))
+end
