@@ -349,7 +349,7 @@ fn of_definition(
     };
     if let Some(c) = d.columns.iter().find(|c| has_empty_member(&c.data_type)) {
         out.push(format!(
-            "{name}.{} has '' among the values of its ENUM or SET, which could not be told from no \
+            "{name}.{} has '' among the values of its ENUM or SET, which a copy would take for no \
              value or a wrong one: take it out of the list",
             c.name
         ));
