@@ -8,6 +8,7 @@ int clock_gettime(int clock, shardwright_time *time);
 sysbench.cmdline.options = {
   mode = {"shardwright_transaction_mode; by_hand: XA by the client, whose ports are the shards'", "auto"},
   apart = {"The second row is on another shard", true},
+  table = {"The table of the accounts", "account"},
   left = {"Ids on the first shard", ""},
   right = {"Ids on the second shard", ""},
 }
@@ -44,13 +45,17 @@ function thread_init()
   end
 end
 
+local function change(amount, id)
+  return string.format("UPDATE %s SET balance = balance %s WHERE id = %d", sysbench.opt.table, amount, id)
+end
+
 local function by_hand(a, b)
   transfers = transfers + 1
   local xid = string.format("'%d-%d'", sysbench.tid, transfers)
   home:query("XA START " .. xid)
-  home:query("UPDATE account SET balance = balance - 1 WHERE id = " .. a)
+  home:query(change("- 1", a))
   other:query("XA START " .. xid)
-  other:query("UPDATE account SET balance = balance + 1 WHERE id = " .. b)
+  other:query(change("+ 1", b))
   local began = now_us()
   for _, verb in ipairs({"END", "PREPARE", "COMMIT"}) do
     home:query("XA " .. verb .. " " .. xid)
@@ -61,8 +66,8 @@ end
 
 local function through_proxy(a, b)
   connection:query("BEGIN")
-  connection:query("UPDATE account SET balance = balance - 1 WHERE id = " .. a)
-  connection:query("UPDATE account SET balance = balance + 1 WHERE id = " .. b)
+  connection:query(change("- 1", a))
+  connection:query(change("+ 1", b))
   local began = now_us()
   connection:query("COMMIT")
   return began

@@ -4,6 +4,8 @@
 # (of COMMIT alone too) and the proxy's CPU of each transaction.
 #
 #   benches/transfer.sh [rounds, default 5] [seconds each, default 5] [clients, default 16]
+#
+# FLUSH=2 lets the servers commit without waiting for the disk (innodb_flush_log_at_trx_commit=2, sync_binlog=0).
 set -euo pipefail
 rounds=${1:-5} seconds=${2:-5} clients=${3:-16}
 cd "$(dirname "$0")/.."
@@ -11,10 +13,16 @@ bin=$PWD/target/release/shardwright
 dir=$(mktemp -d)
 port=24207 admin=24280
 trap '"$bin" quickstart --stop --dir "$dir/q" >/dev/null || true; rm -rf "$dir"' EXIT
-"$bin" quickstart --shards 2 --dir "$dir/q" --mysql-port $port --admin-port $admin --no-demo --detach >/dev/null
+flush=${FLUSH:-1}
+"$bin" quickstart --shards 2 --dir "$dir/q" --mysql-port $port --admin-port $admin --no-demo --detach \
+  --shard-option "innodb-flush-log-at-trx-commit=$flush" --shard-option "sync-binlog=$((flush == 1))" >/dev/null
 sql() { mariadb --no-defaults -h127.0.0.1 -P$port -uroot -N "$@"; }
-sql -e "CREATE DATABASE bank; USE bank; CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT NOT NULL) SHARD BY HASH (id)"
-{ echo -n "INSERT INTO account VALUES "; seq 1 20000 | sed 's/.*/(&,1000)/' | paste -sd,; } | sql bank
+sql -e "CREATE DATABASE bank"
+# Mode compensating has a table of its own: its triggers stay, and would slow down what it is compared with.
+for table in account guarded; do
+  sql bank -e "CREATE TABLE $table (id INT PRIMARY KEY, balance BIGINT NOT NULL) SHARD BY HASH (id)"
+  { echo -n "INSERT INTO $table VALUES "; seq 1 20000 | sed 's/.*/(&,1000)/' | paste -sd,; } | sql bank
+done
 of() { mariadb --no-defaults -S "$(find "$dir/q/shards/$1" -name '*.sock' | head -1)" -uroot -N bank \
   -e "SELECT id FROM account LIMIT 8000" | paste -sd' '; }
 left=$(of s1) right=$(of s2)
@@ -22,13 +30,14 @@ port_of() { mariadb --no-defaults -S "$(find "$dir/q/shards/$1" -name '*.sock' |
 shards=$(port_of s1),$(port_of s2)
 pid=$(cat "$dir"/q/proxy/pid 2>/dev/null || pgrep -f "$dir/q" | head -1)
 cpu() { awk '{ print ($14 + $15) * 10000 }' "/proc/$pid/stat"; }
-transfer() { # name mode apart
+transfer() { # name mode apart [table]
   local before after out port=$port
   [ "$2" != by_hand ] || port=$shards
   before=$(cpu)
   out=$(sysbench benches/transfer.lua --db-driver=mysql --mysql-host=127.0.0.1 --mysql-port="$port" --mysql-user=root \
     --mysql-db=bank --db-ps-mode=disable --threads="$clients" --time="$seconds" --percentile=99 \
-    --mysql-ignore-errors=1213,1205 --mode="$2" --apart="$3" --left="$left" --right="$right" run)
+    --mysql-ignore-errors=1213,1205 --mode="$2" --apart="$3" --table="${4:-account}" \
+    --left="$left" --right="$right" run)
   after=$(cpu)
   awk -v name="$1" -v cpu=$((after - before)) '
     /transactions:/ { n = $2; gsub(/[(]/, "", $3); rate = $3 }
@@ -36,13 +45,13 @@ transfer() { # name mode apart
     END { printf "%s %.0f %.2f %.2f %.0f %.2f\n", name, rate, avg, p99, cpu / n, commit / clients / 1000 }' <<<"$out"
 }
 for _ in $(seq "$rounds"); do
-  transfer one_shard auto off
   transfer best_effort best_effort on
   transfer xa xa on
-  transfer compensating compensating on
+  transfer compensating compensating on guarded
   transfer by_hand by_hand on
   # The second shard has the triggers of mode compensating by now; the first, always home, has none.
-  left=$right transfer with_triggers auto off
+  left=$right transfer with_triggers auto off guarded
+  left=$right transfer one_shard auto off
 done >"$dir/results"
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 base=$(awk '$1 == "best_effort" { print $2 }' "$dir/results" | median)
@@ -53,5 +62,5 @@ for name in one_shard with_triggers best_effort xa compensating by_hand; do
   printf '%-14s %8s %10s %8s %8s %13s %14s\n' "$name" "$rate" "$(awk -v a="$rate" -v b="$base" 'BEGIN { printf "%.2f", a / b }')" \
     "$(of 3)" "$(of 4)" "$(of 6)" "$([ $name = by_hand ] && echo - || of 5)"
 done
-total=$(sql bank -e "SELECT SUM(balance) FROM account")
-[ "$total" = 20000000 ] || { echo "money was made or lost: $total"; exit 1; }
+total=$(sql bank -e "SELECT (SELECT SUM(balance) FROM account) + (SELECT SUM(balance) FROM guarded)")
+[ "$total" = 40000000 ] || { echo "money was made or lost: $total"; exit 1; }

@@ -1,5 +1,9 @@
 //! Listening sockets and the workers behind them: one thread, one runtime, one socket each.
 
+mod spread;
+
+pub(crate) use spread::Spread;
+
 use crate::auth::handshake;
 use crate::buffers::BufferShare;
 use crate::deadlocks;
@@ -7,10 +11,11 @@ use crate::process_state::Shared;
 use crate::questions::Question;
 use crate::session::client_io::ClientIo;
 use crate::session::{Session, err_packet};
-use crate::worker::Worker;
+use crate::worker::{Worker, batching};
 use errors::{ClientError, LoginError};
 use shard::NetStream;
 use socket2::{Domain, Protocol, Socket, Type};
+use spread::Arrival;
 use stats::audit::AuditEvent;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::rc::Rc;
@@ -58,15 +63,16 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<StdListener> {
 pub(crate) fn run_worker(
     shared: Arc<Shared>,
     index: usize,
-    socket: StdListener,
+    clients: (StdListener, Spread),
     questions: mpsc::Receiver<Question>,
 ) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(127)
+        .on_thread_start(batching::leave_the_workers_core)
         .build_local(Default::default());
     match runtime {
-        Ok(runtime) => runtime.block_on(serve(shared, index, socket, questions)),
+        Ok(runtime) => runtime.block_on(serve(shared, index, clients, questions)),
         Err(error) => tracing::error!(%error, "a worker has no runtime"),
     }
 }
@@ -74,7 +80,7 @@ pub(crate) fn run_worker(
 async fn serve(
     shared: Arc<Shared>,
     index: usize,
-    socket: StdListener,
+    (socket, mut spread): (StdListener, Spread),
     questions: mpsc::Receiver<Question>,
 ) {
     let listener = match TcpListener::from_std(socket) {
@@ -91,6 +97,10 @@ async fn serve(
     loop {
         let accepted = tokio::select! {
             a = listener.accept() => a,
+            Some(arrival) = spread.handed_over() => {
+                tokio::task::spawn_local(session(worker.clone(), arrival));
+                continue;
+            }
             () = tokio::time::sleep(Duration::from_millis(200)) => {
                 if shared.registry.closing.load(Ordering::Acquire) {
                     break;
@@ -98,11 +108,9 @@ async fn serve(
                 continue;
             }
         };
-        match accepted {
-            Ok((stream, peer)) => {
-                let worker = worker.clone();
-                tokio::task::spawn_local(session(worker, stream, peer));
-            }
+        match accepted.and_then(|(stream, peer)| Ok(spread.place(stream.into_std()?, peer))) {
+            Ok(Some(arrival)) => drop(tokio::task::spawn_local(session(worker.clone(), arrival))),
+            Ok(None) => {}
             Err(error) => {
                 // Too many open files and the like: wait, others may close theirs.
                 if last_error_logged.elapsed() > Duration::from_secs(1) {
@@ -122,7 +130,11 @@ async fn serve(
     }
 }
 
-async fn session(worker: Rc<Worker>, stream: TcpStream, peer: SocketAddr) {
+async fn session(worker: Rc<Worker>, arrival: Arrival) {
+    let (peer, _counted) = (arrival.peer, arrival.counted);
+    let Ok(stream) = TcpStream::from_std(arrival.stream) else {
+        return;
+    };
     let shared = worker.shared.clone();
     let keepalive = Duration::from_secs(shared.config.tcp_keepalive_s);
     let unacknowledged = Duration::from_millis(shared.config.tcp_user_timeout_ms);

@@ -145,12 +145,13 @@ impl Proxy {
         let (address, sockets) =
             sockets(listen, workers).map_err(|e| StartError::Listen(listen, e))?;
         let mut threads = Vec::new();
-        for (index, (socket, asked)) in sockets.into_iter().zip(receivers).enumerate() {
+        let clients = sockets.into_iter().zip(listener::Spread::over(workers));
+        for (index, (clients, asked)) in clients.zip(receivers).enumerate() {
             let shared = shared.clone();
             let thread = std::thread::Builder::new()
                 .name(format!("worker-{index}"))
                 .stack_size(WORKER_STACK_BYTES)
-                .spawn(move || listener::run_worker(shared, index, socket, asked));
+                .spawn(move || listener::run_worker(shared, index, clients, asked));
             threads.push(thread.map_err(StartError::Worker)?);
         }
         Ok(Proxy {

@@ -1,7 +1,7 @@
 //! One worker: what the sessions of one thread share. Nothing here is ever touched by another thread.
 
 mod answers;
-mod batching;
+pub(crate) mod batching;
 pub(crate) mod in_use;
 mod keep_images;
 mod kept_tables;
@@ -9,6 +9,7 @@ pub(crate) mod lock_waits;
 mod open_pipeline;
 mod pipelines;
 mod pools;
+mod scheduling;
 pub(crate) mod texts;
 mod user_shares;
 
@@ -114,7 +115,10 @@ impl Worker {
             pipelines: Pipelines::default(),
             readers: ReadersByDatabase::default(),
             user_shares: user_shares::UserShares::new(shared.pool.connections_per_user_percent),
-            batching: batching::Batching::new(shared.config.batch_from_statements),
+            batching: batching::Batching::new(
+                shared.config.batch_from_statements,
+                (index, shared.workers),
+            ),
             plans: RefCell::new(PlanCache::new(plan_bytes)),
             long_groups: RefCell::default(),
             contended: RefCell::default(),
