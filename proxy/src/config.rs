@@ -16,7 +16,7 @@ pub struct ProxyConfig {
     /// Threads that serve clients; 0 means one a core.
     pub workers: usize,
     /// Pipelined statements in flight from which a worker no longer interrupts other threads for each packet
-    /// (SCHED_BATCH); 0 for never.
+    /// (SCHED_BATCH), and keeps to one core if each core has a worker; 0 for never.
     pub batch_from_statements: u16,
     /// Client connections at once.
     pub max_connections: usize,

@@ -238,3 +238,23 @@ async fn a_locked_table(cluster: &Cluster) {
         t.await.unwrap().unwrap();
     }
 }
+
+/// By the kernel's hash alone, workers would have between about 10 and 20 of these.
+#[tokio::test]
+async fn clients_are_spread_evenly_over_the_workers() {
+    let cluster = Cluster::start("spread", 1, &["--workers", "8"]);
+    let mut clients = Vec::new();
+    for _ in 0..120 {
+        clients.push(connect(cluster.port).await);
+    }
+    let sessions: Vec<mysql_async::Row> = clients[0].query("SHOW PROXY SESSIONS").await.unwrap();
+    let mut of_worker = [0; 8];
+    for session in sessions {
+        of_worker[session.get::<usize, _>("Worker").unwrap()] += 1;
+    }
+    assert!(
+        of_worker.iter().all(|n| (14..=16).contains(n)),
+        "{of_worker:?}"
+    );
+    cluster.stop();
+}
