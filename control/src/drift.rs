@@ -76,9 +76,8 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
 /// the shards of others differ for a moment.
 pub(crate) fn at_rest(catalog: &Catalog, now: &Catalog) -> Catalog {
     let is_busy = |c: &Catalog, name: &TableName| {
-        let is_in = |o: &TableName| o == name || o.table.is_empty() && o.database == name.database;
         let mut switching = c.reshards.values().filter(|r| r.phase.is_held());
-        c.jobs.values().any(|job| job.objects.iter().any(is_in)) || switching.any(|r| r.moves(name))
+        c.jobs.values().any(|job| job.works_on(name)) || switching.any(|r| r.moves(name))
     };
     let mut resting = catalog.clone();
     Arc::make_mut(&mut resting.tables).retain(|name, table| {

@@ -3,7 +3,7 @@
 mod apply;
 
 use crate::definition::TableDefinition;
-use crate::job::{Effect, JobId, NewJob, ShardProgress};
+use crate::job::{Effect, Job, JobId, NewJob, ShardProgress};
 use crate::model::*;
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::silence::Silence;
@@ -202,6 +202,12 @@ pub enum Rejected {
     /// The change makes no sense.
     #[error("{0}")]
     Invalid(String),
+}
+
+impl Rejected {
+    pub(crate) fn busy(job: &Job, object: impl ToString) -> Self {
+        Rejected::Busy(job.id.0, object.to_string(), job.statement_text())
+    }
 }
 
 impl Command {

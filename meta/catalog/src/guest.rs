@@ -86,8 +86,7 @@ impl Catalog {
         }
         let mut jobs = self.jobs.values();
         if let Some(job) = jobs.find(|j| j.progress().iter().any(|(s, _)| *s == guest.id)) {
-            let text = job.statement_text();
-            return Err(Rejected::Busy(job.id.0, name.to_string(), text));
+            return Err(Rejected::busy(job, name));
         }
         let stays = |t: &Table| t.placement != Placement::Single(guest.id);
         self.tables_mut().retain(|_, t| stays(t));

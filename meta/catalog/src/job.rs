@@ -160,6 +160,11 @@ fn import_text(objects: &[TableName], clause: &str) -> String {
 }
 
 impl Job {
+    /// True if it works on the table, or on its whole database.
+    pub fn works_on(&self, table: &TableName) -> bool {
+        self.objects.iter().any(|o| o.covers(table))
+    }
+
     /// True if nothing is left to do but to end it.
     pub(crate) fn is_complete(&self) -> bool {
         match &self.kind {

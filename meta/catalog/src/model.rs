@@ -43,6 +43,11 @@ impl TableName {
             table: table.into(),
         }
     }
+
+    /// As the object of a job: true if it is that table, or its database (which has an empty table name).
+    pub fn covers(&self, table: &TableName) -> bool {
+        self.database == table.database && (self.table.is_empty() || self.table == table.table)
+    }
 }
 
 impl std::fmt::Display for TableName {

@@ -22,10 +22,7 @@ impl Change<'_> {
         shards: &[(ShardId, ShardProgress)],
     ) -> Result<(), Stop> {
         let catalog = self.worker.catalog();
-        let concerned = |t: &&TableName| {
-            let mut objects = objects.iter();
-            objects.any(|o| o.database == t.database && (o.table.is_empty() || o.table == t.table))
-        };
+        let concerned = |t: &&TableName| objects.iter().any(|o| o.covers(t));
         let tables: Vec<&TableName> = catalog.tables.keys().filter(concerned).collect();
         if tables.is_empty() {
             return Ok(());

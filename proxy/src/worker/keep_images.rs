@@ -73,10 +73,7 @@ impl Worker {
 }
 
 fn is_being_changed(catalog: &Catalog, table: &TableName) -> bool {
-    let is_it = |o: &TableName| {
-        o.database == table.database && (o.table.is_empty() || o.table == table.table)
-    };
-    let changes = |j: &Job| matches!(j.kind, JobKind::Ddl(_)) && j.objects.iter().any(is_it);
+    let changes = |j: &Job| matches!(j.kind, JobKind::Ddl(_)) && j.works_on(table);
     catalog.jobs.values().any(changes)
 }
 

@@ -239,18 +239,9 @@ impl Catalog {
     pub fn check_free(&self, objects: &[TableName]) -> Result<(), Rejected> {
         self.check_unmoved(objects)?;
         for other in self.jobs.values() {
-            let clash = |a: &&TableName| {
-                other.objects.iter().any(|b| {
-                    **a == *b
-                        || a.database == b.database && (a.table.is_empty() || b.table.is_empty())
-                })
-            };
-            if let Some(o) = objects.iter().find(clash) {
-                return Err(Rejected::Busy(
-                    other.id.0,
-                    o.to_string(),
-                    other.statement_text(),
-                ));
+            let clash = |a: &&TableName| other.objects.iter().any(|b| a.covers(b) || b.covers(a));
+            if let Some(object) = objects.iter().find(clash) {
+                return Err(Rejected::busy(other, object));
             }
         }
         Ok(())

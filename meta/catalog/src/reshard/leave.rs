@@ -123,8 +123,7 @@ impl Catalog {
             )));
         }
         if let Some(job) = self.jobs.values().next() {
-            let text = job.statement_text();
-            return Err(Rejected::Busy(job.id.0, "every shard".to_string(), text));
+            return Err(Rejected::busy(job, "every shard"));
         }
         Ok(())
     }
