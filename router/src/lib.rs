@@ -10,6 +10,7 @@ pub mod analyze;
 pub mod args;
 pub mod cache;
 pub mod functions;
+pub mod listing;
 pub mod lock_holder;
 pub mod mentions;
 pub mod names;

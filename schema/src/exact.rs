@@ -3,6 +3,7 @@
 //! shows the bytes of a binary default raw. What is not shown is asked for, and written in hexadecimal.
 
 use crate::shadow::Definition;
+use crate::shown::{is_permanent_table, is_temporary_table};
 use crate::{read, with_backticks};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
@@ -32,13 +33,19 @@ pub fn may_be_inexact(create: &str) -> bool {
     texts.any(|at| !is_comment(at) && d.slice(at..at + 1).contains(signs))
 }
 
+/// Sets up a connection that does nothing but ask for definitions, and waits `wait_s` for a locked table.
+pub async fn set_up(conn: &mut ServerConn, wait_s: u32) -> Result<(), ShardError> {
+    let set = format!("SET NAMES utf8mb4, sql_mode = '', lock_wait_timeout = {wait_s}");
+    conn.run(&set).await.map(drop)
+}
+
 /// The CREATE statement of a table, or of a temporary one that hides it, with names in backticks. The
 /// connection may have to make a temporary table for it.
 pub async fn definition(conn: &mut ServerConn, name: &TableName) -> Result<String, ShardError> {
-    let table = quote_qualified(&name.database, &name.table);
+    let table = name.quoted();
     let shown = with_backticks(conn.table_definition(&table).await?);
-    let is_table = ["CREATE TABLE ", "CREATE TEMPORARY TABLE "].map(|w| shown.starts_with(w));
-    if !is_table.contains(&true) || !may_be_inexact(&shown) {
+    let is_table = is_permanent_table(&shown) || is_temporary_table(&shown);
+    if !is_table || !may_be_inexact(&shown) {
         return Ok(shown);
     }
     let before = read::rows(conn, "SELECT @@character_set_results").await?;

@@ -15,6 +15,7 @@ pub mod reverse;
 pub mod rule;
 pub mod server_changes;
 pub mod shadow;
+pub mod shown;
 pub mod size;
 pub mod target;
 pub mod translate;

@@ -2,12 +2,10 @@
 //! and computes when a row is stored, it checks and computes here.
 
 use crate::shadow::Definition;
+use router::plan::staged::{ROW, TargetShadow};
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
-
-/// The column that numbers the rows, in the order in which they came.
-pub const ROW: &str = "__shardwright_row";
 
 /// What happens to the rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,23 +14,6 @@ pub enum TargetUse {
     Update,
     /// New ones come, and collide where they are going: no keys here. The AUTO_INCREMENT column may be NULL.
     Insert,
-}
-
-/// A stand-in for a table that is changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TargetShadow {
-    /// CREATE TEMPORARY TABLE.
-    pub create: String,
-    /// Its columns that are stored, in order: those that no expression computes, and not [`ROW`].
-    pub columns: Vec<String>,
-    /// Columns of the primary key.
-    pub primary: Vec<String>,
-    /// Columns of all unique keys, the primary key among them.
-    pub unique: Vec<String>,
-    /// The AUTO_INCREMENT column.
-    pub auto_increment: Option<String>,
-    /// The table's engine is InnoDB, which takes back what a statement did before it failed.
-    pub is_transactional: bool,
 }
 
 /// Makes one from what SHOW CREATE TABLE says. An error says what keeps the table from having one.

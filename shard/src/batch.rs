@@ -3,7 +3,8 @@
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
-use sql::ident::quote_name;
+use sql::ident::quote_names;
+use sql::insert::InsertVerb;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::command::execute::{ParamList, has_length, param_kind};
@@ -40,9 +41,7 @@ pub struct Batch {
 impl Batch {
     /// An INSERT of these columns.
     pub fn new(name: &TableName, columns: &[String]) -> Self {
-        let (db, table) = (quote_name(&name.database), quote_name(&name.table));
-        let list: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
-        let head = format!("INSERT INTO {db}.{table} ({}) VALUES ", list.join(", "));
+        let head = InsertVerb::Insert.text(&name.quoted(), &quote_names(columns), "VALUES ");
         Self::around(head.into_bytes(), Vec::new(), columns.len())
     }
 

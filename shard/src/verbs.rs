@@ -15,6 +15,7 @@ pub mod kill;
 pub mod locks;
 mod named_locks;
 pub mod ping;
+mod queries;
 pub mod read_back;
 mod rehearsal;
 pub mod rows_found;

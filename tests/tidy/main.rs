@@ -1,4 +1,4 @@
-//! The house rules that a compiler does not check: layers, sizes, names.
+//! The house rules that a compiler does not check: layers, sizes, names, where SQL is written.
 #![allow(clippy::unwrap_used, clippy::panic)]
 // Nothing of a test is public: here `pub` says that other files of it use something.
 #![allow(unreachable_pub)]
@@ -9,3 +9,4 @@ mod layers;
 mod names;
 mod sizes;
 mod source;
+mod statements;

@@ -151,6 +151,24 @@ pub fn code_of(text: &str) -> String {
     String::from_utf8(out).unwrap()
 }
 
+/// What stands between the quotes of each string, with the byte at which it begins.
+pub fn strings(text: &str) -> Vec<(usize, &str)> {
+    let (mut out, mut at) = (Vec::new(), 0);
+    while at < text.len() {
+        let Some(end) = text_ends(text.as_bytes(), at) else {
+            at += 1;
+            continue;
+        };
+        let piece = &text[at..end];
+        if !piece.starts_with(['/', '\'']) {
+            let inside = piece.find('"').unwrap() + 1..piece.rfind('"').unwrap();
+            out.push((at, &piece[inside]));
+        }
+        at = end;
+    }
+    out
+}
+
 /// A function: its name, its first line and its last.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Function {

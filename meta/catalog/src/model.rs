@@ -44,6 +44,12 @@ impl TableName {
         }
     }
 
+    /// Both parts in backticks, as a statement names it.
+    pub fn quoted(&self) -> String {
+        let [database, table] = [&self.database, &self.table].map(|n| n.replace('`', "``"));
+        format!("`{database}`.`{table}`")
+    }
+
     /// As the object of a job: true if it is that table, or its database (which has an empty table name).
     pub fn covers(&self, table: &TableName) -> bool {
         self.database == table.database && (self.table.is_empty() || self.table == table.table)

@@ -11,22 +11,17 @@ use futures_util::future::try_join_all;
 use router::names::{Common, named};
 use router::plan::ddl::check::{check_definition, check_replaced};
 use router::plan::ddl::steps::JobStep;
+use router::plan::ddl::text::SchemaObject;
 use schema::size::of_table;
 use schema::users::Spread;
 use schema::{key, read, rule, server_changes};
 use shard::{ServerConn, ShardError};
 use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
-use sql::ident::quote_name;
 use sql::mode::CLAUSE_VERSION;
 use sql::shard_by::{Rule, ShardBy, parse_rule};
 use sql::splice::Splices;
 use sql::{LexMode, Lexed};
-
-fn drop_sql(name: &TableName) -> String {
-    let (database, table) = (quote_name(&name.database), quote_name(&name.table));
-    format!("DROP TABLE IF EXISTS {database}.{table}")
-}
 
 /// A rule that the table cannot have.
 pub(super) fn bad_rule(table: &TableName, why: RuleObstacle) -> Stop {
@@ -118,7 +113,7 @@ impl Change<'_> {
             }
         }
         // One that was there before is not this statement's to drop.
-        let drop = drop_sql(&name);
+        let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
         let undo = (is_new && !t.or_replace).then_some(drop.as_str());
         if let Err(stop) = self.run_job_or_undo(&mut job, sql, undo).await {
             if t.or_replace && !job.may_have_begun() {
@@ -148,7 +143,8 @@ impl Change<'_> {
         let shards = self.shards_of(&old);
         let found = self.shards_with(name, &shards).await;
         if found.is_ok_and(|found| found.is_empty()) {
-            let (objects, sql) = (vec![name.clone()], drop_sql(name));
+            let objects = vec![name.clone()];
+            let sql = SchemaObject::Table.drop_if_exists(&name.quoted());
             let step = JobStep {
                 objects: objects.clone(),
                 shards,

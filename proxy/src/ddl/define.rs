@@ -11,11 +11,11 @@ use crate::exec::Run;
 use crate::session::Stop;
 use catalog::ShardId;
 use errors::AvailabilityError;
+use router::plan::ddl::text::SchemaObject;
 use router::traits::is_word;
 use shard::account::{Definer, Manager};
 use sql::ObjectName;
 use sql::cursor::Cursor;
-use sql::ident::quote_name;
 use sql::splice::Splices;
 use sql::{Op, TokenKind};
 
@@ -93,15 +93,11 @@ impl Change<'_> {
         if !c.eat_all(&["DROP", "TRIGGER"]) {
             return Ok(None);
         }
-        let condition = match c.eat_all(&["IF", "EXISTS"]) {
-            true => "IF EXISTS ",
-            false => "",
-        };
-        let name = self.full_name(name)?;
-        let (database, trigger) = (quote_name(&name.database), quote_name(&name.table));
-        Ok(Some(format!(
-            "DROP TRIGGER {condition}{database}.{trigger}"
-        )))
+        let name = self.full_name(name)?.quoted();
+        Ok(Some(match c.eat_all(&["IF", "EXISTS"]) {
+            true => SchemaObject::Trigger.drop_if_exists(&name),
+            false => SchemaObject::Trigger.drop_existing(&name),
+        }))
     }
 
     /// Makes the account of a definer on a shard, unless it has one; its rights follow the catalog's.

@@ -8,10 +8,11 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Session, Stop};
 use catalog::{ShardId, TableName};
 use router::names::{Common, named};
+use router::plan::ddl::text::NewTable;
 use router::traits::is_word;
 use router::{Plan, Refusal};
 use sql::ddl::CreateTable;
-use sql::ident::quote_name;
+use sql::insert::InsertVerb;
 use sql::splice::Splices;
 use sql::{Lexed, Op, TokenKind};
 use wire::reply::OkPacket;
@@ -22,7 +23,7 @@ pub(super) struct Parts {
     /// Byte where the query begins.
     query: usize,
     /// How rows are inserted that another one stands in the way of.
-    verb: &'static str,
+    verb: InsertVerb,
 }
 
 /// Makes and fills the table; `None` where one shard does it all, or nobody can.
@@ -94,11 +95,7 @@ pub(super) fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option
     let parts = Parts {
         name,
         query: run.lexed.tokens[at].start as usize,
-        verb: match (before(b"REPLACE"), before(b"IGNORE")) {
-            (true, _) => "REPLACE",
-            (false, true) => "INSERT IGNORE",
-            (false, false) => "INSERT",
-        },
+        verb: InsertVerb::of(before(b"REPLACE"), before(b"IGNORE")),
     };
     Some((parts, at))
 }
@@ -108,18 +105,13 @@ async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<
     let made = String::from_utf8_lossy(run.text);
     let (definition, columns) =
         definition::of_query(s, (run.catalog, &parts.name), query, &made).await?;
-    let table = quoted(&parts.name);
+    let table = parts.name.quoted();
     let acquired = s.branches.acquire(&s.worker, &s.client, home, false);
     let branch = acquired.await?;
     let conn = branch.conn()?;
     conn.create_temporary_table(&table, &definition).await?;
     branch.pins.temporary_tables = true;
-    let mut insert = format!("{} INTO {table} ({columns}) ", parts.verb).into_bytes();
-    insert.extend_from_slice(query);
-    let filled = with_plan(s, &insert, run, async |s, run| {
-        Box::pin(rows::run(s, run)).await
-    })
-    .await;
+    let filled = fill(s, parts, &columns, run).await;
     if !filled.as_ref().is_ok_and(|outcome| outcome.error.is_none())
         && let Ok(branch) = s.branches.held(home)
     {
@@ -149,21 +141,10 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
     let temporary = temporary(t, run);
     let defined = definition::of_query(s, (run.catalog, &parts.name), query, &temporary).await?;
     let (definition, columns) = defined;
-    let clause = t.clause.clone().and_then(|range| run.text.get(range));
-    let clause = String::from_utf8_lossy(clause.unwrap_or_default());
-    let table = quoted(&parts.name);
-    create(
-        s,
-        &format!("CREATE TABLE {table} {definition} {clause}"),
-        run,
-    )
-    .await?;
-    let mut insert = format!("{} INTO {table} ({columns}) ", parts.verb).into_bytes();
-    insert.extend_from_slice(query);
-    let filled = with_plan(s, &insert, run, async |s, run| {
-        Box::pin(rows::run(s, run)).await
-    })
-    .await;
+    let definition = with_rule(&definition, t, run);
+    let text = NewTable::default().text(&parts.name.quoted(), &definition);
+    create(s, &text, run).await?;
+    let filled = fill(s, parts, &columns, run).await;
     if filled.as_ref().is_ok_and(|outcome| outcome.error.is_none()) {
         // Without autocommit too: it is one with the table.
         transaction::commit_all(s).await?;
@@ -171,6 +152,26 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
     }
     drop_unfilled(s, t).await;
     filled
+}
+
+/// A definition with the statement's sharding rule behind it.
+pub(super) fn with_rule(definition: &str, t: &CreateTable, run: Run<'_>) -> String {
+    let clause = t.clause.clone().and_then(|range| run.text.get(range));
+    let clause = String::from_utf8_lossy(clause.unwrap_or_default());
+    format!("{definition} {clause}")
+}
+
+/// Fills these columns of the new table, as the client's own INSERT ... SELECT would.
+async fn fill(s: &mut Session, parts: &Parts, columns: &str, run: Run<'_>) -> Done {
+    let mut insert = parts
+        .verb
+        .text(&parts.name.quoted(), columns, "")
+        .into_bytes();
+    insert.extend_from_slice(run.text.get(parts.query..).unwrap_or_default());
+    with_plan(s, &insert, run, async |s, run| {
+        Box::pin(rows::run(s, run)).await
+    })
+    .await
 }
 
 /// As on one server, a table without its rows does not stay.
@@ -245,8 +246,4 @@ fn temporary(t: &CreateTable, run: Run<'_>) -> String {
         splices.replace(range, "");
     }
     String::from_utf8_lossy(&splices.apply(run.text)).into_owned()
-}
-
-fn quoted(name: &TableName) -> String {
-    format!("{}.{}", quote_name(&name.database), quote_name(&name.table))
 }

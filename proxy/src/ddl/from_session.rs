@@ -4,16 +4,16 @@
 
 use super::from_query::{create, drop_unfilled, is_of_one_shard, parts_of};
 use super::{Change, answer};
-use crate::exec::temporary::quoted;
 use crate::exec::{Run, leased, transaction, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{ShardId, TableName};
 use router::plan::ddl::check::check_definition;
+use router::plan::ddl::text::NewTable;
 use sql::Op;
 use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::{quote_names, quote_qualified};
 use wire::reply::OkPacket;
 
 /// The temporary table.
@@ -38,7 +38,11 @@ pub(super) async fn run(
         return None;
     }
     let interim = quote_qualified(&name.database, INTERIM);
-    let text = format!("CREATE TEMPORARY TABLE {interim} {}", behind_name(s, run)?);
+    let new = NewTable {
+        temporary: true,
+        ..NewTable::default()
+    };
+    let text = new.text(&interim, behind_name(s, run)?);
     let made = async {
         check_definition(run.text, &run.lexed.tokens, false)?;
         transaction::commit_all(s).await?;
@@ -108,21 +112,16 @@ async fn copy(
     let made = TableName::new(Change::of(s).full_name(&t.table)?.database, INTERIM);
     let conn = s.branches.held(home)?.conn()?;
     let definition = schema::exact::definition(conn, &made).await?;
-    let definition = definition.find('(').map_or("", |at| &definition[at..]);
-    let table = quoted(&t.table);
-    create(s, &format!("CREATE TABLE {table} {definition}"), run).await?;
+    let table = t.table.quoted();
+    let text = NewTable::default().text(&table, schema::shown::behind_name(&definition));
+    create(s, &text, run).await?;
     let (_, made) = Change::of(s).table(&t.table)?;
-    let stored = made
-        .definition
-        .columns
-        .iter()
-        .filter(|c| c.generated.is_none());
-    let columns = stored
-        .map(|c| quote_name(&c.name))
-        .collect::<Vec<_>>()
-        .join(", ");
-    let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {interim}");
-    if let Err(e) = leased::ask(s, home, &insert).await {
+    let columns = made.definition.columns.iter();
+    let stored = quote_names(columns.filter(|c| c.generated.is_none()).map(|c| &c.name));
+    let copied = leased::ask_by(s, home, async |conn| {
+        conn.copy_rows(interim, &table, &stored).await
+    });
+    if let Err(e) = copied.await {
         s.check_after_error(&[home]).await;
         drop_unfilled(s, t).await;
         return Err(e.into());

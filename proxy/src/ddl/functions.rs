@@ -6,10 +6,10 @@ use super::{Change, Defines};
 use crate::exec::Run;
 use crate::session::Stop;
 use catalog::ShardId;
+use router::plan::ddl::text::SchemaObject;
 use router::traits::is_word;
 use shard::ShardError;
 use sql::ObjectName;
-use sql::ident::quote_name;
 
 /// ER_SP_DOES_NOT_EXIST: an earlier version made it on one shard only.
 const MISSING: u16 = 1305;
@@ -26,7 +26,7 @@ enum Verb {
 }
 
 /// With FUNCTION or PROCEDURE; `None` if the statement is about something else.
-fn verb(run: Run<'_>) -> Option<(Verb, &'static str)> {
+fn verb(run: Run<'_>) -> Option<(Verb, SchemaObject)> {
     let tokens = &run.lexed.tokens;
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
     let kinds: [&[u8]; 6] = [
@@ -38,9 +38,9 @@ fn verb(run: Run<'_>) -> Option<(Verb, &'static str)> {
         b"PACKAGE",
     ];
     let kind = (0..tokens.len()).find(|i| kinds.iter().any(|k| is(*i, k)))?;
-    let routine = ["FUNCTION", "PROCEDURE"]
+    let routine = [SchemaObject::Function, SchemaObject::Procedure]
         .into_iter()
-        .find(|k| is(kind, k.as_bytes()))?;
+        .find(|k| is(kind, k.word().as_bytes()))?;
     let verb = match is(0, b"CREATE") {
         true if is(1, b"OR") || is(kind + 1, b"IF") => Verb::Put,
         true => Verb::Create,
@@ -62,12 +62,8 @@ impl Change<'_> {
             return Ok(());
         };
         let database = name.database.as_deref().or(self.client.database.name());
-        let quoted: Vec<_> = database
-            .into_iter()
-            .chain([&*name.name])
-            .map(quote_name)
-            .collect();
-        let drop = format!("DROP {kind} IF EXISTS {}", quoted.join("."));
+        let (database, name) = (database.map(str::to_string), name.name.clone());
+        let drop = kind.drop_if_exists(&ObjectName { database, name }.quoted());
         let mut shards = self.worker.catalog().shard_ids();
         shards.retain(|s| *s != home);
         if uses_tables && verb != Verb::Change {

@@ -9,11 +9,11 @@ use crate::exec::Run;
 use crate::session::Stop;
 use catalog::{ShardId, ShardProgress, TableName};
 use futures_util::future::join_all;
+use router::plan::ddl::text::alter_table;
 use router::traits::is_word;
 use schema::reverse::reverse;
 use shard::ShardError;
 use sql::ddl::AlterAction;
-use sql::ident::quote_qualified;
 
 /// Words of changes that take rows away, of which a definition shows nothing.
 const TAKE_ROWS: [&str; 5] = ["IGNORE", "TRUNCATE", "DISCARD", "IMPORT", "EXCHANGE"];
@@ -98,10 +98,7 @@ impl Change<'_> {
             // If this proxy dies now, who repeats the statement must not leave the shard out.
             let undoing = job.sent(i, "it was to be put back");
             self.note_progress(job, i, undoing).await?;
-            let sql = format!(
-                "ALTER TABLE {} {clauses}",
-                quote_qualified(&name.database, &name.table)
-            );
+            let sql = alter_table(&name.quoted(), &clauses);
             let done = self.run_strictly(shard, &sql).await;
             if matches!(done, Err(ShardError::Server { .. })) {
                 self.note_progress(job, i, ShardProgress::Done).await?;

@@ -6,16 +6,13 @@ use crate::session::Stop;
 use catalog::TableName;
 use catalog::job::Effect;
 use router::plan::ddl::steps::JobStep;
+use router::plan::ddl::text::SchemaObject;
 use sql::ObjectName;
-use sql::ident::quote_qualified;
 
 impl Change<'_> {
     /// DROP TABLE of a sequence; false if there is none of this name.
     pub(super) async fn drop_sequence(&mut self, name: &TableName) -> Result<bool, Stop> {
-        let sql = format!(
-            "DROP SEQUENCE IF EXISTS {}",
-            quote_qualified(&name.database, &name.table)
-        );
+        let sql = SchemaObject::Sequence.drop_if_exists(&name.quoted());
         self.change_sequence(vec![name.clone()], sql).await
     }
 

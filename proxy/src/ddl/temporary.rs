@@ -3,11 +3,12 @@
 
 use super::{Change, from_query, from_session};
 use crate::exec::request::Request;
-use crate::exec::temporary::{definition, homes, named, quoted};
+use crate::exec::temporary::{definition, homes, named};
 use crate::exec::{Run, leased, transaction};
 use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
+use router::plan::ddl::text::{NewTable, rename_table};
 use sql::ddl::{AlterAction, CreateTable, Ddl};
 use sql::ident::name_of;
 use sql::{ObjectName, Op, TokenKind};
@@ -82,8 +83,7 @@ async fn about<'t>(
         && let [AlterAction::RenameTo(to)] = &actions[..]
         && s.worker.flavor.get().mariadb
     {
-        // For ALTER a server asks for the right to drop tables, even of a temporary one.
-        let text = format!("RENAME TABLE {} TO {}", quoted(table), quoted(to));
+        let text = rename_table(&table.quoted(), &to.quoted());
         let request = Request::Query(text.as_bytes().into());
         return Ok(Some(
             leased::run_request(s, shard, (request, None, run.plan.traits), run).await,
@@ -99,7 +99,7 @@ async fn about<'t>(
     let mut change = Change::of(s);
     change.drop_tables(&permanent, *if_exists).await?;
     let Change { ok, notes, .. } = change;
-    let names: Vec<_> = temporary.iter().map(|t| quoted(t)).collect();
+    let names: Vec<_> = temporary.iter().map(|t| t.quoted()).collect();
     let conn = s.branches.held(shard)?.conn()?;
     conn.drop_temporary_tables(&names).await?;
     Ok(Some(Ok(super::answer(s, ok, notes, run))))
@@ -136,17 +136,13 @@ async fn copy(
             .conn()?;
         definition = schema::exact::definition(conn, &like).await?;
     }
-    let columns = definition.find('(').map_or("", |at| &definition[at..]);
-    let or_replace = if t.or_replace { "OR REPLACE " } else { "" };
-    let if_not_exists = if t.if_not_exists {
-        "IF NOT EXISTS "
-    } else {
-        ""
+    let new = NewTable {
+        or_replace: t.or_replace,
+        temporary: false,
+        if_not_exists: t.if_not_exists,
     };
-    let clause = t.clause.clone().and_then(|c| run.text.get(c));
-    let clause = String::from_utf8_lossy(clause.unwrap_or_default());
-    let name = quoted(&t.table);
-    let text = format!("CREATE {or_replace}TABLE {if_not_exists}{name} {columns} {clause}");
+    let definition = from_query::with_rule(schema::shown::behind_name(&definition), t, run);
+    let text = new.text(&t.table.quoted(), &definition);
     transaction::commit_all(s).await?;
     let (ok, notes) = from_query::create(s, &text, run).await?;
     Ok(Some(Ok(super::answer(s, ok, notes, run))))

@@ -7,6 +7,7 @@ use crate::session::{Done, Session, Stop};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
 use router::plan::ddl::check::check_routine;
+use router::plan::ddl::text::SchemaObject;
 use schema::{server_changes, trigger};
 use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
@@ -51,11 +52,6 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Opt
         }
     };
     Some(done)
-}
-
-fn drop_text(database: &str, trigger: &str) -> String {
-    let name = quote_qualified(database, trigger);
-    format!("DROP TRIGGER IF EXISTS {name}")
 }
 
 /// What is asked for.
@@ -139,7 +135,7 @@ impl Change<'_> {
             return Ok(());
         }
         let name = self.full_name(name)?;
-        let drop = drop_text(&name.database, &name.table);
+        let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
         for shard in run.catalog.shard_ids().into_iter().filter(|s| *s != home) {
             if let Some(manager) = self.manager_of(shard) {
                 self.run_as(&manager, &drop, Ends::WithKill).await?;
@@ -168,7 +164,8 @@ impl Change<'_> {
             }
         }
         let text = defined.map_or_else(|| run.text.to_vec(), |(_, text)| text);
-        let drop = drop_text(&table.name.database, &head.name.name);
+        let name = quote_qualified(&table.name.database, &head.name.name);
+        let drop = SchemaObject::Trigger.drop_if_exists(&name);
         Ok(Statement {
             text: String::from_utf8_lossy(&text).into_owned(),
             undo: (!head.may_be_there).then_some(drop),

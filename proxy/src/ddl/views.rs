@@ -10,10 +10,10 @@ use errors::{DdlError, NameError};
 use meta_client::MetaError;
 use router::names::{Common, Named, named};
 use router::plan::ddl::steps;
+use router::plan::ddl::text::SchemaObject;
 use router::views::{self, ViewRows};
 use router::{PlanContext, Traits};
 use sql::ObjectName;
-use sql::ident::quote_qualified;
 use std::sync::Arc;
 
 /// Where a new view goes.
@@ -56,10 +56,7 @@ impl Change<'_> {
             self.defines = Defines::Evaluated;
         }
         let mut job = self.start_job(&sql, vec![name.clone()], &shards).await?;
-        let drop = format!(
-            "DROP VIEW IF EXISTS {}",
-            quote_qualified(&name.database, &name.table)
-        );
+        let drop = SchemaObject::View.drop_if_exists(&name.quoted());
         let undo = old.is_none().then_some(drop.as_str());
         self.run_job_or_undo(&mut job, &text, undo).await?;
         let definition = match self.info_of(&name, first).await {

@@ -6,6 +6,7 @@ use crate::session::Session;
 use catalog::user::EVERYWHERE;
 use catalog::{Catalog, Right, Rights};
 use router::account_tables::{AccountTable, Accounts};
+use router::listing;
 use sql::ident::quote_string;
 
 /// Privileges of both tables, with the right that gives them.
@@ -86,44 +87,46 @@ fn rows(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
     }
 }
 
-fn flag(name: &str, is_set: bool) -> String {
-    let value = if is_set { "Y" } else { "N" };
-    format!("'{value}' AS {name}_priv")
+fn column(name: &str, value: &str) -> (String, String) {
+    (name.to_string(), value.to_string())
+}
+
+fn flag(name: &str, is_set: bool) -> (String, String) {
+    column(&format!("{name}_priv"), if is_set { "'Y'" } else { "'N'" })
 }
 
 fn db_row(user: &str, database: &str, rights: Rights, raw: bool) -> String {
     let mut columns = vec![
-        "'%' AS Host".to_string(),
-        format!("{} AS Db", quote_string(database, raw)),
-        format!("{} AS User", quote_string(user, raw)),
+        column("Host", "'%'"),
+        column("Db", &quote_string(database, raw)),
+        column("User", &quote_string(user, raw)),
     ];
     columns.extend(PRIVILEGES.map(|(name, right)| flag(name, rights.allow(right))));
-    format!("SELECT {}", columns.join(", "))
+    listing::row(columns)
 }
 
 /// Verifiers of passwords are never shown.
 fn user_row(user: &str, rights: Rights, raw: bool) -> String {
     let mut columns = vec![
-        "'%' AS Host".to_string(),
-        format!("{} AS User", quote_string(user, raw)),
-        "'' AS Password".to_string(),
+        column("Host", "'%'"),
+        column("User", &quote_string(user, raw)),
+        column("Password", "''"),
     ];
     columns.extend(PRIVILEGES.map(|(name, right)| flag(name, rights.allow(right))));
     let is_admin = rights.allow(Right::Admin);
     columns.extend(OF_SERVER.map(|(name, has)| flag(name, has && is_admin)));
-    let rest = [
-        "'' AS ssl_type",
-        "0 AS max_questions",
-        "0 AS max_updates",
-        "0 AS max_connections",
-        "0 AS max_user_connections",
-        "'mysql_native_password' AS plugin",
-        "'' AS authentication_string",
-        "'N' AS password_expired",
-        "'N' AS account_locked",
-        "'N' AS is_role",
-        "'' AS default_role",
-    ];
-    columns.extend(rest.map(String::from));
-    format!("SELECT {}", columns.join(", "))
+    columns.extend([
+        column("ssl_type", "''"),
+        column("max_questions", "0"),
+        column("max_updates", "0"),
+        column("max_connections", "0"),
+        column("max_user_connections", "0"),
+        column("plugin", "'mysql_native_password'"),
+        column("authentication_string", "''"),
+        column("password_expired", "'N'"),
+        column("account_locked", "'N'"),
+        column("is_role", "'N'"),
+        column("default_role", "''"),
+    ]);
+    listing::row(columns)
 }

@@ -14,9 +14,7 @@ use router::names::named;
 use router::plan::TemporaryPlan;
 use router::plan::gather::gather_of;
 use router::traits::is_word;
-use shard::ShardError;
-use shard::conn::{ServerAnswer, TextRow};
-use sql::ident::quote_name;
+use shard::{ServerConn, ShardError, TextRow};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind};
 use std::ops::Range;
@@ -82,18 +80,22 @@ fn takes_values(s: &Session, plan: &TemporaryPlan, run: Run<'_>) -> bool {
 }
 
 async fn is_there(s: &mut Session, home: ShardId, name: &TableName) -> Result<bool, Stop> {
-    let (database, table) = (quote_name(&name.database), quote_name(&name.table));
-    let sql = format!("SELECT 1 FROM {database}.{table} LIMIT 0");
-    Ok(asked(s, home, &sql).await?.is_some())
+    let table = name.quoted();
+    let found = asked(s, home, async |conn| conn.check_readable(&table).await).await?;
+    Ok(found.is_some())
 }
 
 /// An answer of the session's connection; `None` if the names mean nothing there.
-async fn asked(s: &mut Session, home: ShardId, sql: &str) -> Result<Option<ServerAnswer>, Stop> {
+async fn asked<T>(
+    s: &mut Session,
+    home: ShardId,
+    verb: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+) -> Result<Option<T>, Stop> {
     let (worker, client) = (&s.worker, &s.client);
     s.branches
         .acquire_to_read(worker, client, home, true)
         .await?;
-    match leased::ask(s, home, sql).await {
+    match leased::ask_by(s, home, verb).await {
         Ok(answer) => Ok(Some(answer)),
         Err(ShardError::Server { err, .. }) if NOT_THERE.contains(&err.code) => Ok(None),
         Err(ShardError::Server { err, .. }) => Err(Stop::Server(err)),
@@ -138,13 +140,15 @@ async fn with_values(
 /// What a query gives, as a list of values; `None` if it refers to tables around it, gives too much, or
 /// values that would not compare as they do in the table.
 async fn values(s: &mut Session, home: ShardId, sql: &str) -> Result<Option<String>, Stop> {
-    let columns = asked(s, home, &format!("SELECT * FROM ({sql}) AS v LIMIT 0")).await?;
+    let columns = asked(s, home, async |conn| conn.first_rows(sql, 0).await).await?;
     let columns = columns.and_then(|a| Some(a.rows().ok()?.0));
     if !columns.is_some_and(|columns| columns.iter().all(is_exact)) {
         return Ok(None);
     }
-    let sql = format!("SELECT * FROM ({sql}) AS v LIMIT {}", VALUES_MAX + 1);
-    let answer = asked(s, home, &sql).await?;
+    let answer = asked(s, home, async |conn| {
+        conn.first_rows(sql, VALUES_MAX + 1).await
+    })
+    .await?;
     let rows = answer.and_then(|a| a.rows().ok());
     let rows = rows.filter(|(_, rows)| rows.len() <= VALUES_MAX);
     Ok(rows.and_then(|(columns, rows)| list_of(&columns, &rows)))

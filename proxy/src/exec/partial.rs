@@ -152,10 +152,13 @@ async fn create(scratch: &mut Scratch, route: &PartRoute) -> Result<bool, Stop> 
     if !route.sums.iter().all(exact) || parts.iter().any(is_moment) || has_text {
         return Ok(false);
     }
-    let name = sql::ident::quote_qualified(&route.table.database, &route.table.table);
-    let definition = String::from_utf8_lossy(&route.definition);
-    let create = format!("CREATE TEMPORARY TABLE {name} ENGINE=InnoDB {definition}");
-    let created = scratch.create(&route.table, &route.columns, &create).await;
+    let definition = format!(
+        "ENGINE=InnoDB {}",
+        String::from_utf8_lossy(&route.definition)
+    );
+    let created = scratch
+        .define(&route.table, &route.columns, &definition)
+        .await;
     if let Err(ShardError::Server { .. }) = created {
         // A setting of the server or the session forbids such a table.
         return Ok(false);

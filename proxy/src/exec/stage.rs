@@ -7,18 +7,18 @@
 
 mod added;
 mod changed;
-mod changing;
 mod differing;
 mod in_order;
 mod place;
+mod reported;
 mod returned;
 mod writer;
 
-use self::changing::{Changing, Reported};
+use self::reported::Reported;
 use super::all_or_nothing::all_or_nothing;
 use super::gather::answer::answer_by;
 use super::gather::fill::{create_of, target_of};
-use super::gather::scratch::{Scratch, copying, quoted};
+use super::gather::scratch::{Scratch, copying};
 use super::gather::source::Sources;
 use super::gather::{request, rows};
 use super::relay::{Part, RelayOptions, relay};
@@ -28,12 +28,10 @@ use crate::session::outcome::Path;
 use crate::session::settings::is_on;
 use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
-use catalog::{Placement, ShardId, Table, TableName};
+use catalog::{Placement, ShardId, Table};
 use errors::WriteError;
-use router::plan::staged::{Cascaded, StageRoute, StagedEffect};
-use schema::target::ROW;
+use router::plan::staged::{Cascaded, Changing, StageRoute, StagedEffect};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
-use sql::ident::quote_name;
 use wire::reply::OkPacket;
 
 /// Savepoint around the changes, where the client has a transaction open.
@@ -139,8 +137,8 @@ async fn on_copies(
     let returned = match (&route.staged.effect, changing.first()) {
         (StagedEffect::Added(added), Some(one)) => returned::request(one, added, run),
         _ if route.staged.returning => {
-            for one in &changing {
-                changed::keep_what_went(&mut scratch, one).await?;
+            for sql in changing.iter().flat_map(Changing::keep_what_went) {
+                scratch.conn()?.run(&sql).await?;
             }
             // What went stands in the table alone: the same statement finds it again, and warns again.
             reported.ok.warnings = 0;
@@ -169,7 +167,7 @@ async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Stop
         return Ok(());
     }
     for table in &route.staged.targets {
-        let (shard, name) = (home(table, route.copies.scratch), quoted(&table.name));
+        let (shard, name) = (home(table, route.copies.scratch), table.name.quoted());
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;
@@ -217,31 +215,25 @@ async fn stand_ins(
             let Some(table) = staged.targets.iter().find(|t| t.name == name) else {
                 continue;
             };
-            let changes = staged.effect == StagedEffect::Changed;
-            if changes {
-                changed::keep_before(scratch, &name, &target, &staged.order).await?;
-            }
-            let copied = match changes && staged.upsert.is_none() {
-                true => 0,
-                false => last_row(scratch, &name).await?,
-            };
-            changing.push(Changing {
+            let mut one = Changing {
                 table: table.clone(),
                 target,
-                copied,
-            });
+                copied: 0,
+            };
+            let changes = staged.effect == StagedEffect::Changed;
+            if changes {
+                changed::keep_before(scratch, &one, &staged.order).await?;
+            }
+            if !changes || staged.upsert.is_some() {
+                let last = scratch.conn()?.run(&one.last_row()).await?;
+                one.copied = last.number().unwrap_or(0);
+            }
+            changing.push(one);
         }
         changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
         Ok((filled.bytes, changing))
     };
     unless_ended(worker, &s.io, &client.info, work).await?
-}
-
-/// The number of the last row that was copied.
-async fn last_row(scratch: &mut Scratch, name: &TableName) -> Result<u64, Stop> {
-    let (row, table) = (quote_name(ROW), quoted(name));
-    let sql = format!("SELECT COALESCE(MAX({row}), 0) FROM {table}");
-    Ok(scratch.conn()?.run(&sql).await?.number().unwrap_or(0))
 }
 
 /// LOAD DATA LOCAL: the client's file goes to the server that has the stand-in.

@@ -8,10 +8,6 @@ use router::Plan;
 use shard::ShardError;
 use sql::ObjectName;
 use sql::ddl::Ddl;
-use sql::ident::{quote_name, quote_qualified};
-
-/// How a server begins the definition of a temporary table.
-const DEFINITION: &str = "CREATE TEMPORARY TABLE ";
 
 /// Errors of a statement that was ended, or ran out of time or memory, before it had an answer.
 const INTERRUPTED: [u16; 8] = [1037, 1041, 1053, 1290, 1317, 1927, 1969, 3024];
@@ -87,23 +83,16 @@ async fn definition_there(
     table: &ObjectName,
 ) -> Result<Option<String>, Stop> {
     let conn = s.branches.held(shard)?.conn()?;
-    match conn.table_definition(&quoted(table)).await {
-        Ok(text) => Ok(text
-            .starts_with(DEFINITION)
-            .then(|| schema::with_backticks(text))),
+    match conn.table_definition(&table.quoted()).await {
+        Ok(text) => {
+            Ok(schema::shown::is_temporary_table(&text).then(|| schema::with_backticks(text)))
+        }
         // Taken for "no temporary table", it would turn the statement on the permanent one.
         Err(ShardError::Server { err, .. }) if INTERRUPTED.contains(&err.code) => {
             Err(Stop::Server(err))
         }
         Err(ShardError::Server { .. }) => Ok(None),
         Err(e) => Err(s.branches.lost(shard, e).await),
-    }
-}
-
-pub(crate) fn quoted(t: &ObjectName) -> String {
-    match &t.database {
-        Some(database) => quote_qualified(database, &t.name),
-        None => quote_name(&t.name),
     }
 }
 

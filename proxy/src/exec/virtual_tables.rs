@@ -12,8 +12,9 @@ use super::stand_in::{Place, text_with};
 use crate::session::{Session, Stop};
 use errors::RightsError;
 use peers::Whose;
+use router::listing;
 use router::virtual_tables::{VirtualName, VirtualTable};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_string;
 
 /// The query with the rows in the places of the tables.
 pub(super) async fn text(
@@ -75,14 +76,10 @@ fn query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String {
     };
     // The first row gives the columns their names and types.
     let named = |cells: &[Cell]| {
-        let columns = columns.iter().zip(cells).map(|((name, kind), c)| {
-            let value = match c {
-                Cell::Null => kind.null().to_string(),
-                other => cell(other),
-            };
-            format!("{value} AS {}", quote_name(name))
-        });
-        format!("SELECT {}", columns.collect::<Vec<_>>().join(", "))
+        listing::row(columns.iter().zip(cells).map(|((name, kind), c)| match c {
+            Cell::Null => (name, kind.null().to_string()),
+            other => (name, cell(other)),
+        }))
     };
     let Some((first, others)) = rows.split_first() else {
         let nothing = vec![Cell::Null; columns.len()];

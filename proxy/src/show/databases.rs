@@ -7,26 +7,19 @@ use crate::exec::request::Request;
 use crate::exec::{Run, leased};
 use crate::session::{Done, Session};
 use catalog::ShardId;
+use router::listing;
 use sql::cursor::Cursor;
-use sql::ident::quote_string;
 
 /// Runs it with a condition of the proxy's.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
     let mode = s.client.settings.mode;
     let user = s.client.of_cluster(run.catalog)?.filter(|u| !u.is_admin());
-    let shown = match user {
-        None => "<> 'mysql'".to_string(),
-        Some(user) => {
-            let mut list: Vec<String> = vec![quote_string("information_schema", false)];
-            let visible = run.catalog.databases.keys().filter(|d| user.may_enter(d));
-            list.extend(visible.map(|d| quote_string(d, mode.no_backslash_escapes)));
-            format!("IN ({})", list.join(", "))
-        }
-    };
+    let all = run.catalog.databases.keys().map(String::as_str);
+    let visible = user.map(|user| all.filter(|d| user.may_enter(d)).collect());
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = 2;
-    let mut text = format!("SHOW DATABASES WHERE `Database` {shown}");
-    text += &condition::of(c, "Database")?;
+    let condition = condition::of(c, "Database")?;
+    let text = listing::databases(visible, mode.no_backslash_escapes, &condition);
     let request = Request::Query(text.into_bytes().into());
     let options = RelayOptions {
         status_set: run.more,

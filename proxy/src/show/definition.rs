@@ -29,7 +29,7 @@ pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run:
         .rows
         .first_mut()
         .and_then(|row| row.get_mut(1)?.as_mut());
-    if let Some(definition) = definition.filter(|d| d.starts_with("CREATE TABLE "))
+    if let Some(definition) = definition.filter(|d| schema::shown::is_permanent_table(d))
         && let Some(clause) = clause_of(run.catalog, table)
     {
         definition.push(' ');

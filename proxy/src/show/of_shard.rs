@@ -21,8 +21,7 @@ pub(crate) async fn run(s: &mut Session, what: &str, shard: &str, run: Run<'_>) 
     let mut lease = pool.lease(Default::default(), &fresh, None).await?;
     let conn = lease.conn()?;
     conn.plan_session(&fresh, None);
-    let answered = conn.run(&format!("SHOW {what}")).await?;
-    let (columns, rows) = answered.rows().map_err(|e| conn.broken(e))?;
+    let (columns, rows) = conn.show(what).await?;
     let text = |v: Option<Vec<u8>>| v.map(String::from_utf8).transpose();
     let rows = rows.into_iter();
     let rows = rows.map(|r| r.into_iter().map(text).collect::<Result<Vec<_>, _>>());

@@ -9,6 +9,7 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Session, Stop};
 use catalog::ShardId;
 use futures_util::future::join_all;
+use router::listing;
 use shard::ShardError;
 use shard::verbs::status::{Counted, Scope};
 use sql::cursor::Cursor;
@@ -174,11 +175,9 @@ fn where_text(s: &Session, all: &Counted, filter: &str) -> String {
     let raw = s.client.settings.mode.no_backslash_escapes;
     let row = |(name, value): &(String, String)| {
         let (name, value) = (quote_string(name, raw), quote_string(value, raw));
-        format!("SELECT {name} AS Variable_name, {value} AS Value")
+        listing::row([("Variable_name", name), ("Value", value)])
     };
-    let rows: Vec<String> = all.0.iter().map(row).collect();
-    let rows = rows.join(" UNION ALL ");
-    format!("SELECT * FROM ({rows}) AS listed WHERE TRUE{filter}")
+    listing::filtered(&Vec::from_iter(all.0.iter().map(row)), filter)
 }
 
 /// On a server SHOW STATUS counts nothing but itself: neither does what a shard did for it.

@@ -6,17 +6,18 @@ use crate::exec::rows::instead;
 use crate::exec::virtual_tables::columns;
 use crate::session::{Done, Session};
 use catalog::user::VIRTUAL_DATABASE;
+use router::listing::{filtered, row};
 use router::virtual_tables::{VirtualListing, VirtualTable};
 use sql::cursor::Cursor;
 use sql::ident::quote_string;
 
 /// Lists the tables, or the columns of one.
 pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>) -> Done {
-    let (rows, filtered) = match listing.columns_of {
-        None => (
-            tables(listing.full),
-            format!("Tables_in_{VIRTUAL_DATABASE}"),
-        ),
+    let (rows, first) = match listing.columns_of {
+        None => {
+            let column = format!("Tables_in_{VIRTUAL_DATABASE}");
+            (tables(&column, listing.full), column)
+        }
         Some(table) => (columns_of(table, listing.full), "Field".to_string()),
     };
     let mode = s.client.settings.mode;
@@ -27,41 +28,40 @@ pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>)
     // DESCRIBE table column
     let named = column.name_or_string().filter(|_| column.at_end());
     let condition = match named {
-        Some(name) => format!(" AND `{filtered}` LIKE {}", quote_string(&name, raw)),
-        None => condition::of(c, &filtered)?,
+        Some(name) => format!(" AND `{first}` LIKE {}", quote_string(&name, raw)),
+        None => condition::of(c, &first)?,
     };
-    let rows = rows.join(" UNION ALL ");
-    let text = format!("SELECT * FROM ({rows}) AS listed WHERE TRUE{condition}");
-    instead(s, text.as_bytes(), run).await
+    instead(s, filtered(&rows, &condition).as_bytes(), run).await
 }
 
-fn tables(full: bool) -> Vec<String> {
+fn tables(column: &str, full: bool) -> Vec<String> {
     let mut names = VirtualTable::ALL.map(VirtualTable::name);
     names.sort_unstable();
-    let kind = if full {
-        ", 'SYSTEM VIEW' AS Table_type"
-    } else {
-        ""
+    let kind = full.then_some(("Table_type", "'SYSTEM VIEW'"));
+    let of = |name| {
+        row([(column, &*quote_string(name, false))]
+            .into_iter()
+            .chain(kind))
     };
-    let row = |name| format!("SELECT '{name}' AS Tables_in_{VIRTUAL_DATABASE}{kind}");
-    names.map(row).into()
+    names.map(of).into()
 }
 
 fn columns_of(table: VirtualTable, full: bool) -> Vec<String> {
-    let all = columns::of(table).iter();
-    let row = |(name, kind): &(&str, columns::Kind)| {
-        let (collation, more) = match full {
-            true => (
-                ", NULL AS `Collation`",
-                ", 'select' AS `Privileges`, '' AS `Comment`",
-            ),
-            false => ("", ""),
-        };
-        let described = kind.described();
-        format!(
-            "SELECT '{name}' AS `Field`, '{described}' AS `Type`{collation}, 'YES' AS `Null`, '' AS `Key`, \
-             NULL AS `Default`, '' AS `Extra`{more}"
-        )
+    let of = |(name, kind): &(&str, columns::Kind)| {
+        let [name, kind] = [*name, kind.described()].map(|text| quote_string(text, false));
+        let all = [
+            ("Field", &*name),
+            ("Type", &*kind),
+            ("Collation", "NULL"),
+            ("Null", "'YES'"),
+            ("Key", "''"),
+            ("Default", "NULL"),
+            ("Extra", "''"),
+            ("Privileges", "'select'"),
+            ("Comment", "''"),
+        ];
+        let is_shown = |column| full || !["Collation", "Privileges", "Comment"].contains(&column);
+        row(all.into_iter().filter(|(column, _)| is_shown(*column)))
     };
-    all.map(row).collect()
+    columns::of(table).iter().map(of).collect()
 }

@@ -11,6 +11,7 @@ use catalog::{Catalog, ShardId};
 use errors::PrepareError;
 use router::traits::is_word;
 use router::{Local, Plan, Planned, Refusal, Target};
+use shard::ServerConn;
 use sql::ident::name_of;
 use sql::user_variable::one_spelling;
 use sql::{Lexed, Op, Token, TokenKind};
@@ -60,15 +61,9 @@ async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, Stop>
     };
     let acquired = s.branches.acquire(&s.worker, &s.client, shard, true);
     acquired.await?;
-    // As the server reads it: in the client's character set, whatever results are in.
     let charset = s.client.settings.all.client_charset().to_string();
-    let sql = format!(
-        "SELECT CAST(IF(CHARSET({name}) = 'binary', {name}, CONVERT({name} USING {charset})) AS BINARY)"
-    );
-    let answer = leased::ask(s, shard, &sql).await?;
-    let conn = s.branches.held(shard)?.conn()?;
-    let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
-    let bytes = rows.into_iter().next().and_then(|r| r.into_iter().next()?);
+    let read = async |conn: &mut ServerConn| conn.text_in_variable(&name, &charset).await;
+    let bytes = leased::ask_by(s, shard, read).await?;
     let text = bytes.and_then(|b| String::from_utf8(b).ok());
     let text = text.filter(|t| !t.is_empty());
     text.ok_or_else(|| Refusal::syntax(format!("{name} holds no statement")).into())

@@ -11,6 +11,16 @@ pub struct ObjectName {
     pub name: String,
 }
 
+impl ObjectName {
+    /// In backticks, with the database if it has one.
+    pub fn quoted(&self) -> String {
+        match &self.database {
+            Some(database) => quote_qualified(database, &self.name),
+            None => quote_name(&self.name),
+        }
+    }
+}
+
 impl std::fmt::Display for ObjectName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.database {
@@ -44,6 +54,11 @@ pub fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
+/// The names in backticks, with commas between them.
+pub fn quote_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    Vec::from_iter(names.into_iter().map(|n| quote_name(n.as_ref()))).join(", ")
+}
+
 /// The text as a string literal that reads the same under every sql_mode that has backslash escapes
 /// on, and under NO_BACKSLASH_ESCAPES if `no_backslash_escapes`.
 pub fn quote_string(value: &str, no_backslash_escapes: bool) -> String {
@@ -67,6 +82,7 @@ mod tests {
     #[test]
     fn quoting() {
         assert_eq!(quote_name("a`b"), "`a``b`");
+        assert_eq!(quote_names(["a", "b`"]), "`a`, `b```");
         assert_eq!(quote_string("it's \\", false), "'it''s \\\\'");
         assert_eq!(quote_string("\\", true), "'\\'");
     }

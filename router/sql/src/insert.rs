@@ -7,6 +7,38 @@ use crate::ident::ObjectName;
 use crate::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
 
+/// What becomes of a new row that another one is in the way of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InsertVerb {
+    /// It is an error.
+    Insert,
+    /// It is left out.
+    Ignore,
+    /// The other one goes.
+    Replace,
+}
+
+impl InsertVerb {
+    /// By the words that a statement has.
+    pub fn of(replace: bool, ignore: bool) -> Self {
+        match (replace, ignore) {
+            (true, _) => Self::Replace,
+            (false, true) => Self::Ignore,
+            (false, false) => Self::Insert,
+        }
+    }
+
+    /// The statement for a quoted table and list of columns; `rows` is a query, or VALUES.
+    pub fn text(self, table: &str, columns: &str, rows: &str) -> String {
+        let verb = match self {
+            Self::Insert => "INSERT",
+            Self::Ignore => "INSERT IGNORE",
+            Self::Replace => "REPLACE",
+        };
+        format!("{verb} INTO {table} ({columns}) {rows}")
+    }
+}
+
 /// What a value of a row is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {

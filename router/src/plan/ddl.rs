@@ -4,6 +4,7 @@ pub mod alter;
 pub mod check;
 pub mod rename;
 pub mod steps;
+pub mod text;
 
 use self::rename::Renames;
 use self::steps::{JobStep, shards_by, shards_of};

@@ -1,11 +1,15 @@
 //! Writes that no shard can do with its own rows alone: the statement runs on copies of the rows that it may
 //! use, and what it changed there is then changed on the shards.
 
+mod changing;
 mod order;
+mod row_statement;
 mod triggers;
 mod upsert;
 
+pub use changing::{Changing, ROW, TargetShadow};
 pub use order::{Cascaded, ChangeOrder};
+pub use row_statement::RowStatement;
 pub use upsert::Upsert;
 
 use crate::Refusal;
@@ -80,6 +84,14 @@ impl Staged {
     /// True if the write may change a table.
     pub fn changes(&self, table: &TableName) -> bool {
         self.targets.iter().any(|t| t.name == *table)
+    }
+
+    /// The clause that the rows of a table are copied with: it locks them as a server does on its way.
+    pub fn lock_of(&self, table: &TableName) -> &'static [u8] {
+        match self.changes(table) && self.effect == StagedEffect::Changed {
+            true => b"FOR UPDATE",
+            false => b"LOCK IN SHARE MODE",
+        }
     }
 }
 

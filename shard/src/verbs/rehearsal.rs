@@ -3,14 +3,10 @@
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::{Table, TableName};
-use sql::ident::{quote_name, quote_qualified, quote_string};
+use sql::ident::{quote_name, quote_names, quote_qualified, quote_string};
 
 /// The copy's name until it takes the table's own, which it hides on its connection.
 const COPY: &str = "shardwright rehearsal";
-
-fn quoted(name: &TableName) -> String {
-    quote_qualified(&name.database, &name.table)
-}
 
 impl ServerConn {
     /// True if a row has values in `columns` that no row of `parent` has in `referred`.
@@ -29,9 +25,9 @@ impl ServerConn {
         }
         let sql = format!(
             "SELECT 1 FROM {} c WHERE {} AND NOT EXISTS (SELECT 1 FROM {} p WHERE {}) LIMIT 1",
-            quoted(table),
+            table.quoted(),
             set.join(" AND "),
-            quoted(parent),
+            parent.quoted(),
             equal.join(" AND ")
         );
         Ok(!self.rows_of(&sql).await?.is_empty())
@@ -55,10 +51,10 @@ impl ServerConn {
         if self.logs_temporary_tables().await? || self.rows_of(&is_small).await?.is_empty() {
             return Ok(false);
         }
-        let (copy, name) = (quote_qualified(&name.database, COPY), quoted(name));
+        let (copy, name) = (quote_qualified(&name.database, COPY), name.quoted());
         let columns = table.definition.columns.iter();
         let stored = columns.filter(|c| c.generated.is_none());
-        let columns = Vec::from_iter(stored.map(|c| quote_name(&c.name))).join(", ");
+        let columns = quote_names(stored.map(|c| &c.name));
         for sql in [
             &format!("CREATE TEMPORARY TABLE {copy} LIKE {name}"),
             "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",

@@ -1,8 +1,9 @@
 //! What a server has counted: SHOW STATUS, and sums of it.
 
-use crate::conn::ServerConn;
+use crate::conn::{ServerConn, TextRow};
 use crate::error::ShardError;
 use std::collections::HashMap;
+use wire::column::ResultColumn;
 
 /// Whose counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,6 +142,15 @@ fn combined(
 }
 
 impl ServerConn {
+    /// What SHOW says of the server itself; `what` are words such as `GLOBAL STATUS`, never a client's text.
+    pub async fn show(
+        &mut self,
+        what: &str,
+    ) -> Result<(Vec<ResultColumn>, Vec<TextRow>), ShardError> {
+        let answer = self.run(&format!("SHOW {what}")).await?;
+        answer.rows().map_err(|e| self.broken(e))
+    }
+
     /// What was counted; `like` is the text of a pattern, with its quotes. Asking does not count.
     pub async fn counted(
         &mut self,

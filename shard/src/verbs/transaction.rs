@@ -95,13 +95,6 @@ impl ServerConn {
             .map(drop)
     }
 
-    /// The server's error if a table with a PARTITION clause, as FROM names it, has no such partitions.
-    pub async fn check_partitions(&mut self, table: &str) -> Result<(), ShardError> {
-        self.run(&format!("SELECT 1 FROM {table} WHERE 1 = 0"))
-            .await
-            .map(drop)
-    }
-
     /// Plans the beginning of a transaction: what it is like, that it begins, and its savepoints so far.
     /// Without `begin` the next statement is a transaction of its own.
     pub fn plan_transaction(

@@ -1,9 +1,10 @@
 //! Variables of a connection that the proxy sets or asks for by itself.
 
-use crate::conn::ServerConn;
+use crate::conn::{ServerAnswer, ServerConn};
 use crate::error::ShardError;
 use sql::ident::{quote_name, quote_string};
 use sql::user_variable::one_spelling;
+use wire::framer::Expect;
 
 /// All that a connection has, on MariaDB.
 const NAMES: &str = "SELECT VARIABLE_NAME FROM information_schema.USER_VARIABLES";
@@ -64,6 +65,27 @@ impl ServerConn {
             .await?;
         self.state_is_known();
         Ok(())
+    }
+
+    /// The value of a user variable, which is named with its `@`, as a statement in `charset` would have it,
+    /// whatever results are in; `None` for NULL.
+    pub async fn text_in_variable(
+        &mut self,
+        name: &str,
+        charset: &str,
+    ) -> Result<Option<Vec<u8>>, ShardError> {
+        let sql = format!(
+            "SELECT CAST(IF(CHARSET({name}) = 'binary', {name}, CONVERT({name} USING {charset})) AS BINARY)"
+        );
+        let answer = self.run(&sql).await?;
+        let (_, rows) = answer.rows().map_err(|e| self.broken(e))?;
+        Ok(rows.into_iter().flatten().next().flatten())
+    }
+
+    /// Runs the assignments of a client's SET, in its character set. A refusal is a part of the answer.
+    pub async fn assign(&mut self, assignments: &[u8]) -> Result<ServerAnswer, ShardError> {
+        self.query(&[b"SET ", assignments].concat()).await?;
+        self.own_answer(Expect::Result).await
     }
 
     /// Runs assignments such as `a = 1, b = 2`, which [`ServerConn::settings`] does not follow.

@@ -1,7 +1,6 @@
 //! A text constant of a view is compared in the collation of the column beside it. Its copy is a column too,
 //! and of two columns a binary collation decides, or a character set that has all letters of the other.
 
-use super::scratch::quoted;
 use super::source::Sources;
 use crate::session::Stop;
 use catalog::Catalog;
@@ -26,7 +25,7 @@ pub(super) async fn check(
                 continue;
             };
             let conn = sources.conn(*shard).await?;
-            if conn.is_constant_text(&quoted(name), &own.name).await? {
+            if conn.is_constant_text(&name.quoted(), &own.name).await? {
                 let why = format!(
                     "its constant {} would no longer give way to the collation of {}; write COLLATE {} \
                      behind it in the view",

@@ -15,8 +15,8 @@ use router::plan::gather::estimate::Locks;
 use router::plan::gather::first_locked::FirstRowsRead;
 use router::plan::gather::schedule::{FetchStep, Schedule, TableRead};
 use router::plan::staged::Staged;
+use router::plan::staged::TargetShadow;
 use schema::indexes::indexes;
-use schema::target::TargetShadow;
 use shard::Batch;
 
 /// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards.

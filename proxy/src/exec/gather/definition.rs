@@ -11,7 +11,7 @@ use router::plan::gather::gather_of;
 use router::{Refusal, RouteContext, SessionFacts, Traits};
 use shard::{ServerConn, ShardError};
 use sql::Lexed;
-use sql::ident::quote_name;
+use sql::ident::quote_names;
 use wire::column::ResultColumn;
 use wire::reply::ErrPacket;
 
@@ -60,9 +60,8 @@ pub(crate) async fn of_query(
         let columns = columns_of(conn, read).await?.map_err(Stop::Server)?;
         scratch.create(name, &[], &create).await?;
         let create = schema::exact::definition(scratch.conn()?, name).await?;
-        let definition = create.find('(').map_or("", |at| &create[at..]);
-        let names: Vec<String> = columns.iter().map(|c| quote_name(&c.name)).collect();
-        Ok((definition.to_string(), names.join(", ")))
+        let definition = schema::shown::behind_name(&create).to_string();
+        Ok((definition, quote_names(columns.iter().map(|c| &c.name))))
     };
     let done = unless_ended(worker, &s.io, &client.info, work).await?;
     scratch.close(&s.worker).await;

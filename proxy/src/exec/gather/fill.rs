@@ -2,7 +2,7 @@
 
 use super::in_order::InOrder;
 use super::objection::is_about_values;
-use super::scratch::{Scratch, quoted};
+use super::scratch::Scratch;
 use super::select::{Selected, start};
 use super::source::Sources;
 use crate::exec::bound::Bound;
@@ -13,10 +13,10 @@ use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
 use router::plan::gather::{Copied, GatherRoute, GatherTable};
-use router::plan::staged::{Staged, StagedEffect};
+use router::plan::staged::{Staged, StagedEffect, TargetShadow};
 use schema::exact;
 use schema::shadow::{Shadow, shadow, shadow_of_view};
-use schema::target::{TargetShadow, TargetUse, target};
+use schema::target::{TargetUse, target};
 use shard::{Batch, ConnClass, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
 use std::rc::Rc;
@@ -95,7 +95,7 @@ pub(super) async fn stand_ins(
         if !copied.partitions.is_empty() {
             // A name that no partition has is an error also where no rows are needed.
             let conn = sources.conn(*first).await?;
-            conn.check_partitions(&copied.on_shards()).await?;
+            conn.check_readable(&copied.on_shards()).await?;
         }
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
             let create = create_of(sources, *first, name).await?;
@@ -114,13 +114,7 @@ pub(super) async fn stand_ins(
 
 /// How a server locks the rows of a table: as the query says, or on its way to a change.
 pub(super) fn lock_of<'c>(copied: &'c Copied, staged: Option<&Staged>) -> &'c [u8] {
-    match staged {
-        None => &copied.lock,
-        Some(s) if s.changes(&copied.table.name) && s.effect == StagedEffect::Changed => {
-            b"FOR UPDATE"
-        }
-        Some(_) => b"LOCK IN SHARE MODE",
-    }
+    staged.map_or(&copied.lock[..], |s| s.lock_of(&copied.table.name))
 }
 
 fn no_stand_in(name: &TableName, why: String) -> Stop {
@@ -155,7 +149,7 @@ pub(in crate::exec) async fn create_of(
 }
 
 pub(super) async fn shown(conn: &mut ServerConn, name: &TableName) -> Result<String, Stop> {
-    let create = conn.table_definition(&quoted(name)).await?;
+    let create = conn.table_definition(&name.quoted()).await?;
     Ok(schema::with_backticks(create))
 }
 
@@ -166,7 +160,7 @@ async fn exactly(
     name: &TableName,
     shown: &str,
 ) -> Result<String, Stop> {
-    let read = match shown.starts_with("CREATE TEMPORARY") {
+    let read = match schema::shown::is_temporary_table(shown) {
         true => exact::definition(sources.conn(shard).await?, name).await,
         false => exact::definition(&mut beside(sources.worker, shard).await?, name).await,
     };
@@ -179,8 +173,7 @@ async fn beside(worker: &Worker, shard: ShardId) -> Result<ServerConn, ShardErro
     let handle = shards.get(worker.catalog().shard_name(shard));
     let login = handle.map_or(&pool.login, |h| h.strongest());
     let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-    let set = format!("SET NAMES utf8mb4, sql_mode = '', lock_wait_timeout = {BESIDE_WAIT_S}");
-    conn.run(&set).await?;
+    exact::set_up(&mut conn, BESIDE_WAIT_S).await?;
     Ok(conn)
 }
 
@@ -210,14 +203,14 @@ async fn shadow_of(
             false => Ok(shadow),
         };
     }
-    let rows = conn.column_definitions(&quoted(name)).await?;
+    let rows = conn.column_definitions(&name.quoted()).await?;
     let may_be_json = |row: &&Vec<String>| {
         let is_text =
             matches!(&row[..], [c, _, collation, ..] if keeps(c) && collation.starts_with("utf8"));
         is_text && flavor.mariadb
     };
     let texts = Vec::from_iter(rows.iter().filter(may_be_json).map(|row| &*row[0]));
-    let json = conn.json_columns(&quoted(name), &texts).await?;
+    let json = conn.json_columns(&name.quoted(), &texts).await?;
     let mut shadow = shadow_of_view((&rows, &json), &name.database, &name.table, keeps);
     if exact::may_be_inexact(&shadow.create) {
         let mut conn = beside(sources.worker, shard).await?;

@@ -15,7 +15,6 @@ use router::plan::gather::estimate::ReadEstimate;
 use router::plan::gather::key_set::KeySet;
 use router::plan::gather::schedule::KEY_SET_BYTES_MAX;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
-use sql::ident::quote_name;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
@@ -26,15 +25,7 @@ pub(super) async fn keys(
     source: &Copied,
     link: &Link,
 ) -> Result<Option<KeySet>, Stop> {
-    let (which, max) = match link.is_scalar {
-        true => ("ALL", 1),
-        false => ("DISTINCT", worker.shared.pool.gather_keys_max),
-    };
-    let (column, table) = (quote_name(&link.from.1), source.with_partners(&link.from.1));
-    let select = format!(
-        "SELECT {which} {column} FROM {table} LIMIT {}",
-        max.saturating_add(1)
-    );
+    let (select, max) = source.values_of(link, worker.shared.pool.gather_keys_max);
     // PAD_CHAR_TO_FULL_LENGTH decides what the value of a CHAR is.
     let mut settings = (*copying(worker)).clone();
     let mode = client.settings.all.get("sql_mode");
@@ -66,7 +57,7 @@ pub(super) async fn estimate(
     sources: &mut Sources<'_>,
     (query, bound): (Selected<'_>, Option<&Bound<'_>>),
 ) -> Result<ReadEstimate, Stop> {
-    let explain = [b"EXPLAIN FORMAT=TRADITIONAL ", query.select].concat();
+    let explain = ReadEstimate::question(query.select);
     let shards = query.shards;
     let mut largest = ReadEstimate::default();
     for shard in shards.iter().step_by(shards.len().saturating_sub(1).max(1)) {

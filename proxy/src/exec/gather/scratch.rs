@@ -13,7 +13,7 @@ use router::plan::gather::{GatherRoute, GatherTable};
 use router::{Refusal, Traits};
 use schema::shadow::Shadow;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_names;
 use sql::{Flavor, LexMode, Lexed, TokenRange};
 use std::rc::Rc;
 
@@ -57,10 +57,6 @@ pub(in crate::exec) async fn keep_out_of_the_log(
     }
     let shard = worker.catalog().shard_name(shard).to_string();
     Err(Refusal::from(ReadError::GatherLogged { shard }).into())
-}
-
-pub(in crate::exec) fn quoted(name: &TableName) -> String {
-    quote_qualified(&name.database, &name.table)
 }
 
 /// Whose the connection is.
@@ -175,7 +171,7 @@ impl Scratch {
         Ok((lease.pool().clone(), lease.login()))
     }
 
-    /// Makes a temporary table, of which these columns will be filled.
+    /// Makes a temporary table by its CREATE statement; these columns will be filled.
     pub(in crate::exec) async fn create(
         &mut self,
         name: &TableName,
@@ -183,13 +179,31 @@ impl Scratch {
         sql: &str,
     ) -> Result<(), ShardError> {
         self.conn()?.run(sql).await?;
-        let (name, columns) = (name.clone(), columns.to_vec());
+        self.note(name, columns.to_vec(), Vec::new());
+        Ok(())
+    }
+
+    /// The same by what follows its name there.
+    pub(in crate::exec) async fn define(
+        &mut self,
+        name: &TableName,
+        columns: &[String],
+        definition: &str,
+    ) -> Result<(), ShardError> {
+        let conn = self.conn()?;
+        conn.create_temporary_table(&name.quoted(), definition)
+            .await?;
+        self.note(name, columns.to_vec(), Vec::new());
+        Ok(())
+    }
+
+    fn note(&mut self, name: &TableName, columns: Vec<String>, order: Vec<usize>) {
+        let name = name.clone();
         self.tables.push(Made {
             name,
             columns,
-            order: Vec::new(),
+            order,
         });
-        Ok(())
     }
 
     /// Makes the stand-in of a table that is only read; on MariaDB without a key if it needs none.
@@ -210,12 +224,7 @@ impl Scratch {
             _ => (shadow.create, Vec::new()),
         };
         self.conn()?.run(&create).await?;
-        let (name, columns) = (table.name.clone(), shadow.columns);
-        self.tables.push(Made {
-            name,
-            columns,
-            order,
-        });
+        self.note(&table.name, shadow.columns, order);
         Ok(())
     }
 
@@ -263,16 +272,12 @@ impl Scratch {
             };
             if self.tables.iter().any(|t| t.name == name) {
                 // Of a statement before this one.
-                self.conn()?.drop_temporary_tables(&[quoted(&name)]).await?;
+                self.conn()?.drop_temporary_tables(&[name.quoted()]).await?;
                 self.tables.retain(|t| t.name != name);
             }
-            let (copy, of) = (quoted(&name), quoted(of));
-            let create = format!("CREATE TEMPORARY TABLE {copy} LIKE {of}");
-            self.create(&name, &columns, &create).await?;
-            let list: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
-            let list = list.join(", ");
-            let fill = format!("INSERT INTO {copy} ({list}) SELECT {list} FROM {of}");
-            self.conn()?.run(&fill).await?;
+            let (of, list) = (of.quoted(), quote_names(&columns));
+            self.define(&name, &columns, &format!("LIKE {of}")).await?;
+            self.conn()?.copy_rows(&of, &name.quoted(), &list).await?;
         }
         Ok(())
     }
@@ -329,12 +334,8 @@ impl Scratch {
         if let Some(time) = time {
             conn.plan_clock(&time);
         }
-        let insert = format!(
-            "INSERT INTO {} {}",
-            quoted(name),
-            String::from_utf8_lossy(query)
-        );
-        conn.run(&insert).await?;
+        conn.store_rows(&String::from_utf8_lossy(query), &name.quoted())
+            .await?;
         conn.plan_session(&copying, None);
         Ok(())
     }
@@ -365,7 +366,7 @@ impl Scratch {
     }
 
     async fn drop_tables(&mut self, worker: &Worker) -> Result<(), ShardError> {
-        let names: Vec<String> = self.tables.iter().map(|t| quoted(&t.name)).collect();
+        let names: Vec<String> = self.tables.iter().map(|t| t.name.quoted()).collect();
         let settings = copying(worker);
         let conn = self.conn()?;
         if conn.dirty {

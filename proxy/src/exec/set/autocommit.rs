@@ -41,7 +41,7 @@ async fn judged(
     run: Run<'_>,
 ) -> Result<bool, Stop> {
     let mut asked = ServerText {
-        text: [format!("SET SESSION {STAND_IN} = ").as_bytes(), &value].concat(),
+        assignments: [format!("SESSION {STAND_IN} = ").as_bytes(), &value].concat(),
         system: vec![STAND_IN.to_string()],
         ..Default::default()
     };

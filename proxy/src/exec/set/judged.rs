@@ -37,15 +37,15 @@ pub(super) async fn run(
     let mut settings = None;
     let asked = ServerText::of(s, list, run)?;
     let mut conditions = Conditions::Kept;
-    if !asked.text.is_empty() {
+    if !asked.assignments.is_empty() {
         let before = s.client.settings.all.clone();
         let is_sure = !s.branches.iter().any(|b| b.pins.stored_code);
         let constant = is_sure
             && asked.expressions.is_empty()
-            && !is_of_database(&asked.text)
-            && asked.text.len() <= KNOWN_TEXT_BYTES_MAX
+            && !is_of_database(&asked.assignments)
+            && asked.assignments.len() <= KNOWN_TEXT_BYTES_MAX
             && before.bytes() <= KNOWN_SETTINGS_BYTES_MAX;
-        if constant && let Some(after) = s.worker.texts.known_set(&before, &asked.text) {
+        if constant && let Some(after) = s.worker.texts.known_set(&before, &asked.assignments) {
             settings = Some((*after).clone());
         } else {
             let done = on_server::run(s, &asked, run).await?;
@@ -56,7 +56,7 @@ pub(super) async fn run(
             }
             if constant && quiet && !sets_insert_id(&asked) {
                 let after = s.worker.intern(after.clone());
-                s.worker.texts.know_set(before, &asked.text, after);
+                s.worker.texts.know_set(before, &asked.assignments, after);
             }
             settings = Some(after);
         }
@@ -143,9 +143,9 @@ async fn proxys_value(s: &mut Session, a: &Assignment, run: Run<'_>) -> Result<S
         return Ok(literal_of(&String::from_utf8_lossy(&value)));
     }
     const SCRATCH: &str = "shardwright_value";
-    let head = format!("SET @{} = ", quote_name(SCRATCH));
+    let head = format!("@{} = ", quote_name(SCRATCH));
     let asked = ServerText {
-        text: [head.as_bytes(), &value].concat(),
+        assignments: [head.as_bytes(), &value].concat(),
         user: vec![SCRATCH.to_string()],
         expressions: vec![value],
         ..Default::default()

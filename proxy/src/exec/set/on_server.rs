@@ -10,7 +10,6 @@ use errors::SettingError;
 use router::{Operator, Plan, Planned, RouteContext, SessionFacts};
 use shard::verbs::read_back::{VariableValue, system_variables, user_variables};
 use shard::{ServerConn, ShardError};
-use wire::framer::Expect;
 use wire::reply::ErrPacket;
 
 /// What a server made of a SET.
@@ -85,8 +84,7 @@ async fn exchange(
     asked: &ServerText,
     sets_insert_id: bool,
 ) -> Result<Exchanged, ShardError> {
-    conn.query(&asked.text).await?;
-    let answer = conn.own_answer(Expect::Result).await?;
+    let answer = conn.assign(&asked.assignments).await?;
     if let Some(err) = answer.err {
         return Ok((Err(err), None));
     }

@@ -21,8 +21,8 @@ const UNREADABLE: [&str; 2] = ["rand_seed1", "rand_seed2"];
 /// What a server is asked.
 #[derive(Debug, Default)]
 pub(super) struct ServerText {
-    /// The statement.
-    pub text: Vec<u8>,
+    /// What stands behind SET.
+    pub assignments: Vec<u8>,
     /// System variables to read back.
     pub system: Vec<String>,
     /// User variables to read back.
@@ -135,10 +135,11 @@ impl ServerText {
     }
 
     fn put(&mut self, head: &str, value: &[u8]) {
-        let before = if self.text.is_empty() { "SET " } else { ", " };
-        self.text.extend_from_slice(before.as_bytes());
-        self.text.extend_from_slice(head.as_bytes());
-        self.text.extend_from_slice(value);
+        if !self.assignments.is_empty() {
+            self.assignments.extend_from_slice(b", ");
+        }
+        self.assignments.extend_from_slice(head.as_bytes());
+        self.assignments.extend_from_slice(value);
     }
 
     fn note_system(&mut self, name: &str, kind: SetValueKind, value: &[u8]) {

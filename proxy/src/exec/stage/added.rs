@@ -1,10 +1,9 @@
 //! Rows that an INSERT or REPLACE added to the stand-in are inserted on their shards.
 
-use super::changing::{Changing, Reported, counted, new_rows};
 use super::place::{Cell, cells, put_row, shards_of};
-use super::returned;
-use super::writer::{Options, Statement, Sum, Writer};
-use crate::exec::gather::scratch::{Scratch, quoted};
+use super::reported::Reported;
+use super::writer::{Options, Sum, Writer, counted};
+use crate::exec::gather::scratch::Scratch;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::exec::write::{Duplicates, common_time};
@@ -14,11 +13,10 @@ use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
 use errors::InsertError;
 use router::args::ParamRef;
-use router::plan::staged::Added;
-use schema::target::ROW;
+use router::plan::staged::{Added, Changing, ROW, RowStatement};
 use shard::StreamEnd;
 use sql::TokenRange;
-use sql::ident::quote_name;
+use sql::insert::InsertVerb;
 use sql::splice::excerpt;
 use wire::column::{ResultColumn, column_type};
 
@@ -74,7 +72,8 @@ pub(super) async fn write(
             .filter(|_| !tail.is_empty())
             .map(|b| (b, added.params_before)),
     };
-    let mut writer = Writer::new(sources, vec![statement(one, added, tail)], options);
+    let insert = RowStatement::insert(one, InsertVerb::of(added.replace, added.ignore), tail);
+    let mut writer = Writer::new(sources, vec![insert], options);
     let work = async {
         let done = rows(scratch, one, run, &mut ids, &mut writer).await;
         let done = match done {
@@ -100,8 +99,9 @@ pub(super) async fn write(
         reported.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
         reported.ok.last_insert_id = reported.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
-    if added.returning.is_some() {
-        returned::put_ids(scratch, one, drawn, s.client.settings.zero_is_value).await?;
+    let ids = added.returning.map_or(&[][..], |_| drawn);
+    if let Some(put_ids) = one.put_ids(ids, s.client.settings.zero_is_value) {
+        scratch.conn()?.run(&put_ids).await?;
     }
     Ok(())
 }
@@ -134,7 +134,7 @@ async fn rows(
     writer: &mut Writer<'_>,
 ) -> Result<(), Stop> {
     let columns = &one.target.columns;
-    let select = new_rows(&one.table, &one.target, one.copied);
+    let select = one.new_rows();
     let conn = scratch.conn()?;
     let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
     let mut id_column = None;
@@ -212,18 +212,8 @@ async fn ids(s: &mut Session, scratch: &mut Scratch, one: &Changing) -> Result<O
     // The counter of a single table is its server's.
     let is_single = matches!(one.table.placement, Placement::Single(_));
     if one.table.auto_increment.is_some() && !is_single {
-        let (id, row) = (quote_name(name), quote_name(ROW));
-        let missing = match zero_is_value {
-            true => format!("{id} IS NULL"),
-            false => format!("({id} IS NULL OR {id} = 0)"),
-        };
-        let sql = format!(
-            "SELECT COUNT(*), COALESCE(SUM({missing}), 0), COALESCE(MAX({id}), 0) FROM {} WHERE {row} > {}",
-            quoted(&one.table.name),
-            one.copied
-        );
         let conn = scratch.conn()?;
-        let answer = conn.run(&sql).await?;
+        let answer = conn.run(&one.count_ids(name, zero_is_value)).await?;
         let found = answer.text_rows().map_err(|e| conn.broken(e))?;
         let number = |i: usize| -> u64 {
             let cell = found.first().and_then(|r| r.get(i));
@@ -275,22 +265,6 @@ fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
     }
     put(&mut out, TokenRange::new(at, range.end));
     out
-}
-
-fn statement(one: &Changing, added: &Added, tail: Vec<u8>) -> Statement {
-    let verb = match (added.replace, added.ignore) {
-        (true, _) => "REPLACE",
-        (false, true) => "INSERT IGNORE",
-        (false, false) => "INSERT",
-    };
-    let columns: Vec<String> = one.target.columns.iter().map(|c| quote_name(c)).collect();
-    let table = quoted(&one.table.name);
-    Statement {
-        head: format!("{verb} INTO {table} ({}) VALUES ", columns.join(", ")).into_bytes(),
-        tail,
-        width: columns.len(),
-        condition: None,
-    }
 }
 
 /// The text with the number of all warnings at its end.

@@ -1,83 +1,37 @@
 //! Rows that an UPDATE or DELETE changed on the copies are changed on their shards.
 
-use super::changing::{Changing, counted, new_rows};
-use super::in_order::{cascaded, sorted_by};
+use super::in_order::cascaded;
 use super::place::{Cell, cells, put_row, shards_of};
-use super::writer::{Options, Statement, Writer};
+use super::writer::{Options, Writer, counted};
 use crate::exec::Run;
-use crate::exec::gather::scratch::{Scratch, quoted};
+use crate::exec::gather::scratch::Scratch;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
-use catalog::{Catalog, SameName, Table, TableName};
+use catalog::{Catalog, SameName, Table};
 use errors::WriteError;
-use router::plan::gather::as_bytes::AsBytes;
-use router::plan::staged::{ChangeOrder, Staged};
-use schema::target::{ROW, TargetShadow};
+use router::plan::staged::{ChangeOrder, Changing, RowStatement, Staged, TargetShadow};
 use shard::{Batch, StreamEnd};
-use sql::ident::quote_name;
+use sql::insert::InsertVerb;
 
 /// Kinds of statements, as the writer has them.
 const DELETE: usize = 0;
 const REWRITE: usize = 1;
 const INSERT: usize = 2;
 
-/// Where the rows are kept as they were.
-fn before(name: &TableName) -> TableName {
-    let mut table = format!("__shardwright_before_{}", name.table);
-    // A name has 64 characters at most; two tables that begin alike are told apart by their length.
-    if table.chars().count() > 60 {
-        let len = name.table.len();
-        table = table.chars().take(56).collect::<String>() + &len.to_string();
-    }
-    TableName::new(&name.database, table)
-}
-
 /// Keeps the copied rows as they are.
 pub(super) async fn keep_before(
     scratch: &mut Scratch,
-    name: &TableName,
-    target: &TargetShadow,
+    one: &Changing,
     order: &ChangeOrder,
 ) -> Result<(), Stop> {
-    if target.primary.is_empty() {
-        let table = name.to_string();
+    if one.target.primary.is_empty() {
+        let table = one.table.name.to_string();
         return Err(WriteError::StagedWithoutKey { table }.into());
     }
-    let row = quote_name(ROW);
-    let mut columns: Vec<String> = target.columns.iter().map(|c| quote_name(c)).collect();
-    // Those that a server computes may sort the rows too.
-    for column in order.columns.iter().map(|(c, _)| quote_name(c)) {
-        if !columns.contains(&column) {
-            columns.push(column);
-        }
-    }
-    let (before, columns) = (before(name), columns.join(", "));
-    let sql = format!(
-        "CREATE TEMPORARY TABLE {} (PRIMARY KEY ({row})) ENGINE=InnoDB SELECT {columns}, {row} FROM {}",
-        quoted(&before),
-        quoted(name)
-    );
-    Ok(scratch.create(&before, &[], &sql).await?)
-}
-
-/// Leaves the rows alone in the stand-in that went from it.
-pub(super) async fn keep_what_went(scratch: &mut Scratch, one: &Changing) -> Result<(), Stop> {
-    let (table, row) = (quoted(&one.table.name), quote_name(ROW));
-    let before = quoted(&before(&one.table.name));
-    let columns = one.target.columns.iter().map(|c| quote_name(c));
-    let columns: Vec<String> = columns.chain([row.clone()]).collect();
-    let columns = columns.join(", ");
-    let conn = scratch.conn()?;
-    for sql in [
-        format!("DELETE b FROM {before} b JOIN {table} a ON a.{row} = b.{row}"),
-        format!("DELETE FROM {table}"),
-        format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {before}"),
-    ] {
-        conn.run(&sql).await?;
-    }
-    Ok(())
+    let definition = one.definition_of_before(order);
+    Ok(scratch.define(&one.before(), &[], &definition).await?)
 }
 
 /// What became of a row.
@@ -169,6 +123,7 @@ impl<'a> Judge<'a> {
 
 /// Rows of one table on their way to the shards.
 struct Changes<'a, 's> {
+    one: &'a Changing,
     judge: Judge<'a>,
     catalog: &'a Catalog,
     writer: Writer<'s>,
@@ -180,8 +135,8 @@ struct Changes<'a, 's> {
     order: &'a ChangeOrder,
     /// How many more rows may go.
     rows_left: u64,
-    /// Rows with numbers above this one are new.
-    new_behind: Option<u64>,
+    /// Rows may be new, too.
+    adds: bool,
 }
 
 /// Changes the rows on their shards, of those that go the first `rows_max`. Returns how many of these a
@@ -208,14 +163,13 @@ pub(super) async fn write(
         ..Default::default()
     };
     let (judge, order) = (Judge::new(run.catalog, one), &staged.order);
-    let mut statements = statements(&one.table, &one.target);
-    let sorted = sorted_by(order, &one.target, "");
-    if judge.referred_by.is_some() && !sorted.is_empty() {
-        // A list of keys has no order.
-        let clause = format!(" ORDER BY {}", sorted.join(", "));
-        statements[DELETE].tail.extend(clause.bytes());
-    }
+    let statements = vec![
+        RowStatement::delete(one, judge.referred_by.as_ref().map(|_| order)),
+        RowStatement::rewrite(one),
+        RowStatement::insert(one, InsertVerb::Insert, Vec::new()),
+    ];
     let mut changes = Changes {
+        one,
         judge,
         catalog: run.catalog,
         writer: Writer::new(sources, statements, options),
@@ -224,7 +178,7 @@ pub(super) async fn write(
         moves: false,
         order,
         rows_left: rows_max,
-        new_behind: staged.upsert.as_ref().map(|_| one.copied),
+        adds: staged.upsert.is_some(),
     };
     let work = async {
         let done = changes.all(scratch).await;
@@ -252,15 +206,15 @@ impl Changes<'_, '_> {
             self.pass(scratch, true).await?;
             self.writer.flush().await?;
         }
-        if let Some(copied) = self.new_behind {
-            self.add_new(scratch, copied).await?;
+        if self.adds {
+            self.add_new(scratch).await?;
             self.writer.flush().await?;
         }
         Ok(())
     }
 
-    async fn add_new(&mut self, scratch: &mut Scratch, copied: u64) -> Result<(), Stop> {
-        let select = new_rows(self.judge.table, self.judge.target, copied);
+    async fn add_new(&mut self, scratch: &mut Scratch) -> Result<(), Stop> {
+        let select = self.one.new_rows();
         let conn = scratch.conn()?;
         let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
         while rows.next(conn).await? {
@@ -275,7 +229,7 @@ impl Changes<'_, '_> {
 
     /// Goes through the rows: those that go or change, or (`again`) those that come again.
     async fn pass(&mut self, scratch: &mut Scratch, again: bool) -> Result<(), Stop> {
-        let select = differences(self.judge.table, self.judge.target, self.order);
+        let select = self.one.differences(self.order);
         let conn = scratch.conn()?;
         let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
         let width = self.judge.target.columns.len();
@@ -327,91 +281,4 @@ impl Changes<'_, '_> {
         }
         Ok(())
     }
-}
-
-/// Each row as it was, the number that it still has, and the row as it is.
-fn differences(table: &Table, target: &TargetShadow, order: &ChangeOrder) -> String {
-    let (name, row, as_bytes) = (&table.name, quote_name(ROW), AsBytes::of(table));
-    let of = |alias: &str| as_bytes.select_list(alias, &target.columns);
-    let mut sorted = sorted_by(order, target, "b.");
-    sorted.push(format!("b.{row}"));
-    format!(
-        "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY {}",
-        of("b."),
-        of("a."),
-        quoted(&before(name)),
-        quoted(name),
-        sorted.join(", ")
-    )
-}
-
-fn is_bits(table: &Table, column: &str) -> bool {
-    let column = table.definition.column(column);
-    column.is_some_and(|c| c.data_type.starts_with("bit"))
-}
-
-/// True if a server compares lists of several such keys with values as it compares each column by itself.
-/// Texts of other character sets than UTF-8 are not converted there: `(a, b) IN ((?, ?), (?, ?))` finds
-/// others, or none.
-fn is_listed(table: &Table, primary: &[String]) -> bool {
-    let is_plain = |name: &String| {
-        let column = table.definition.column(name);
-        let is_utf8 = column.is_some_and(|c| {
-            let known = ["utf8mb", "utf8_"]
-                .iter()
-                .any(|u| c.collation.starts_with(u));
-            c.collation.is_empty() || known
-        });
-        is_utf8 && !is_bits(table, name)
-    };
-    let is_one = primary.len() == 1 && !is_bits(table, &primary[0]);
-    is_one || primary.iter().all(is_plain)
-}
-
-fn statements(of: &Table, target: &TargetShadow) -> Vec<Statement> {
-    let (table, width) = (quoted(&of.name), target.columns.len());
-    let list = |columns: &[String]| {
-        let columns: Vec<String> = columns.iter().map(|c| quote_name(c)).collect();
-        columns.join(", ")
-    };
-    let columns = target.columns.iter().map(|c| quote_name(c));
-    let sets: Vec<String> = columns.map(|c| format!("{c} = VALUES({c})")).collect();
-    let insert = format!("INSERT INTO {table} ({}) VALUES ", list(&target.columns));
-    let statement = |head: &str, tail: &str, width| Statement {
-        head: head.as_bytes().to_vec(),
-        tail: tail.as_bytes().to_vec(),
-        width,
-        condition: None,
-    };
-    let delete = match is_listed(of, &target.primary) {
-        true => {
-            let head = format!("DELETE FROM {table} WHERE ({}) IN (", list(&target.primary));
-            statement(&head, ")", target.primary.len())
-        }
-        false => {
-            let equals = target.primary.iter().map(|c| {
-                let value = match is_bits(of, c) {
-                    // It comes as bytes, and is compared as a number.
-                    true => "CAST(CONV(HEX(?), 16, 10) AS UNSIGNED)",
-                    false => "?",
-                };
-                format!("{} = {value}", quote_name(c))
-            });
-            let condition = equals.collect::<Vec<_>>().join(" AND ");
-            Statement {
-                condition: Some(format!("({condition})")),
-                ..statement(
-                    &format!("DELETE FROM {table} WHERE "),
-                    "",
-                    target.primary.len(),
-                )
-            }
-        }
-    };
-    let update = format!(" ON DUPLICATE KEY UPDATE {}", sets.join(", "));
-    vec![
-        delete,
-        statement(&insert, &update, width),
-        statement(&insert, "", width),
-    ]
 }

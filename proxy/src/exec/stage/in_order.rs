@@ -4,22 +4,6 @@ use crate::session::Stop;
 use catalog::Table;
 use errors::WriteError;
 use router::plan::staged::{Cascaded, ChangeOrder};
-use schema::target::TargetShadow;
-use sql::ident::quote_name;
-
-/// Items of an ORDER BY for the columns of `alias`; none if any order does.
-pub(super) fn sorted_by(order: &ChangeOrder, target: &TargetShadow, alias: &str) -> Vec<String> {
-    if order.columns.is_empty() && order.cascaded != Cascaded::Replaced {
-        return Vec::new();
-    }
-    let given = order.columns.iter().map(|(c, down)| (c, *down));
-    let all = given.chain(target.primary.iter().map(|c| (c, false)));
-    let item = |(column, down): (&String, bool)| {
-        let direction = if down { " DESC" } else { "" };
-        format!("{alias}{}{direction}", quote_name(column))
-    };
-    all.map(item).collect()
-}
 
 /// Of rows that were to be deleted, how many a cascade has taken first.
 pub(super) fn cascaded(

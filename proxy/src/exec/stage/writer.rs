@@ -8,30 +8,28 @@ use crate::exec::write::{Duplicates, add_info, one_row};
 use crate::session::Stop;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
-use catalog::ShardId;
+use catalog::{Catalog, Placement, ShardId, Table};
+use router::plan::staged::RowStatement;
 use shard::{Batch, ShardError};
 use wire::reply::OkPacket;
 
-/// One kind of statement.
-pub(super) struct Statement {
-    /// What stands in front of the rows.
-    pub head: Vec<u8>,
-    /// What stands behind them.
-    pub tail: Vec<u8>,
-    /// Values of a row.
-    pub width: usize,
-    /// The condition that each row is, if they are no list of values.
-    pub condition: Option<String>,
+fn batch_of(statement: &RowStatement) -> Batch {
+    let batch = Batch::around(
+        statement.head.clone(),
+        statement.tail.clone(),
+        statement.width,
+    );
+    match &statement.condition {
+        Some(condition) => batch.of_conditions(condition),
+        None => batch,
+    }
 }
 
-impl Statement {
-    fn batch(&self) -> Batch {
-        let batch = Batch::around(self.head.clone(), self.tail.clone(), self.width);
-        match &self.condition {
-            Some(condition) => batch.of_conditions(condition),
-            None => batch,
-        }
-    }
+/// Of a table that is the same on every shard, one counts.
+pub(super) fn counted(catalog: &Catalog, table: &Table) -> Option<ShardId> {
+    let is_reference = table.placement == Placement::Reference;
+    let first = catalog.shards.keys().next().copied();
+    first.filter(|_| is_reference)
 }
 
 /// What the shards said of one kind of statement, added up.
@@ -78,7 +76,7 @@ impl Default for Options<'_> {
 /// Rows on their way to their shards.
 pub(super) struct Writer<'s> {
     sources: Sources<'s>,
-    statements: Vec<Statement>,
+    statements: Vec<RowStatement>,
     lanes: Vec<Lane>,
     sums: Vec<Sum>,
     options: Options<'s>,
@@ -90,7 +88,7 @@ impl<'s> Writer<'s> {
     /// Over the session's own connections.
     pub(super) fn new(
         sources: Sources<'s>,
-        statements: Vec<Statement>,
+        statements: Vec<RowStatement>,
         options: Options<'s>,
     ) -> Self {
         let sums = statements.iter().map(|_| Sum::default()).collect();
@@ -124,7 +122,7 @@ impl<'s> Writer<'s> {
         let at = match self.lanes.iter().position(|l| l.shard == shard) {
             Some(at) => at,
             None => {
-                let batches = self.statements.iter().map(Statement::batch).collect();
+                let batches = self.statements.iter().map(batch_of).collect();
                 self.lanes.push(Lane { shard, batches });
                 self.lanes.len() - 1
             }

@@ -1,7 +1,8 @@
 //! What a change of structure sends to shards: one job for each step, one after the other.
 
+use super::text::SchemaObject;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_name;
 use sql::shard_by::{Rule, ShardBy};
 
 /// One job: its objects are locked against others, its statement goes to each of its shards in turn.
@@ -13,10 +14,6 @@ pub struct JobStep {
     pub shards: Vec<ShardId>,
     /// The statement.
     pub sql: String,
-}
-
-fn quoted(name: &TableName) -> String {
-    quote_qualified(&name.database, &name.table)
 }
 
 /// Every shard that has the table's definition.
@@ -44,7 +41,7 @@ pub fn drop_table(catalog: &Catalog, table: &Table) -> JobStep {
     JobStep {
         objects: vec![table.name.clone()],
         shards: shards_of(catalog, table),
-        sql: format!("DROP TABLE IF EXISTS {}", quoted(&table.name)),
+        sql: SchemaObject::Table.drop_if_exists(&table.name.quoted()),
     }
 }
 
@@ -53,7 +50,7 @@ pub fn drop_view(view: &TableName, shards: Vec<ShardId>) -> JobStep {
     JobStep {
         objects: vec![view.clone()],
         shards,
-        sql: format!("DROP VIEW IF EXISTS {}", quoted(view)),
+        sql: SchemaObject::View.drop_if_exists(&view.quoted()),
     }
 }
 
@@ -62,7 +59,7 @@ pub fn truncate(catalog: &Catalog, table: &Table) -> JobStep {
     JobStep {
         objects: vec![table.name.clone()],
         shards: shards_of(catalog, table),
-        sql: format!("TRUNCATE TABLE {}", quoted(&table.name)),
+        sql: format!("TRUNCATE TABLE {}", table.name.quoted()),
     }
 }
 
@@ -71,7 +68,7 @@ pub fn drop_database(catalog: &Catalog, name: &str) -> JobStep {
     of_database(
         catalog,
         name,
-        format!("DROP DATABASE IF EXISTS {}", quote_name(name)),
+        SchemaObject::Database.drop_if_exists(&quote_name(name)),
     )
 }
 

@@ -28,6 +28,11 @@ pub enum Locks {
 }
 
 impl ReadEstimate {
+    /// What asks a server for it. The answer has a row for each table, whatever `explain_format` says.
+    pub fn question(select: &[u8]) -> Vec<u8> {
+        [b"EXPLAIN FORMAT=TRADITIONAL ", select].concat()
+    }
+
     /// Rows that the read gives.
     pub fn rows(self) -> u64 {
         match self.scans && self.filters {

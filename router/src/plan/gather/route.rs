@@ -6,6 +6,7 @@ use super::schedule::TableRead;
 use super::searches::{self, Searches};
 use super::{Gather, GatherTable, Rows};
 use crate::Refusal;
+use crate::analyze::link::Link;
 use crate::args::Args;
 use crate::plan::forward::{RouteContext, Shards};
 use catalog::{ShardId, TableName};
@@ -55,9 +56,24 @@ impl Copied {
         self.fetches.iter().any(|f| f.needs_session)
     }
 
+    /// What reads the values that its copy has in the column of a link, and how many these may be. It gives
+    /// one more where they are too many.
+    pub fn values_of(&self, link: &Link, keys_max: usize) -> (String, usize) {
+        let (which, max) = match link.is_scalar {
+            true => ("ALL", 1),
+            false => ("DISTINCT", keys_max),
+        };
+        let (column, table) = (quote_name(&link.from.1), self.with_partners(&link.from.1));
+        let limit = max.saturating_add(1);
+        (
+            format!("SELECT {which} {column} FROM {table} LIMIT {limit}"),
+            max,
+        )
+    }
+
     /// The rows of its copy whose partners in other tables are needed, as a table of FROM. Of the first rows
     /// of each shard, those of all shards do.
-    pub fn with_partners(&self, column: &str) -> String {
+    fn with_partners(&self, column: &str) -> String {
         let name = &self.table.name;
         let table = quote_qualified(&name.database, &name.table);
         match &self.fetches[..] {
