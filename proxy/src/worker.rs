@@ -2,6 +2,7 @@
 
 mod answers;
 mod batching;
+pub(crate) mod exact_definitions;
 pub(crate) mod in_use;
 mod keep_images;
 mod kept_tables;
@@ -12,6 +13,7 @@ mod pools;
 pub(crate) mod texts;
 mod user_shares;
 
+use self::exact_definitions::ExactDefinitions;
 use self::in_use::InUse;
 use self::kept_tables::KeptTables;
 use self::lock_waits::LockWaits;
@@ -94,6 +96,7 @@ pub(crate) struct Worker {
     databases: RefCell<Vec<Rc<str>>>,
     /// What shards have said of texts.
     pub texts: Texts,
+    pub exact_definitions: ExactDefinitions,
 }
 
 impl Worker {
@@ -134,6 +137,7 @@ impl Worker {
             lexers: RefCell::default(),
             databases: RefCell::default(),
             texts: Texts::default(),
+            exact_definitions: ExactDefinitions::default(),
             shared,
         });
         worker.shared.worker_reached(index, worker.epoch());

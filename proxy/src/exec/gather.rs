@@ -23,6 +23,7 @@ pub(super) mod rows;
 pub(super) mod scratch;
 pub(super) mod select;
 pub(super) mod source;
+mod unshown;
 
 use self::answer::answer;
 use self::scratch::Scratch;

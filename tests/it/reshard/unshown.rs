@@ -87,3 +87,50 @@ async fn letters_that_a_server_does_not_show_are_kept() {
     });
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn such_letters_are_asked_for_once_and_again_after_a_change() {
+    const ROUNDS: u64 = 40;
+    let cluster = Cluster::start("unshown-kept", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    let statements = [
+        "SET NAMES utf8mb4",
+        "CREATE DATABASE w COLLATE utf8mb4_bin",
+        "USE w",
+        "CREATE TABLE one (id INT AUTO_INCREMENT PRIMARY KEY, e ENUM('😀', '😁')) SHARD BY SINGLE ON s1",
+        "CREATE TABLE many (id INT PRIMARY KEY, e ENUM('😀', '😁')) SHARD BY HASH (id)",
+        "INSERT INTO many VALUES (1, '😀'), (2, '😁'), (3, '😁'), (4, '😁')",
+        "CREATE VIEW seen AS SELECT id, e FROM many",
+    ];
+    run(&mut c, &statements).await;
+    let numbers = async |c: &mut Conn| {
+        let mut found = Vec::new();
+        for table in ["many", "seen"] {
+            let sql = format!(
+                "SELECT a.e + 0 FROM {table} a JOIN one b ON a.e = b.e ORDER BY a.id LIMIT 1"
+            );
+            found.push(c.query_first::<f64, _>(sql).await.unwrap().unwrap());
+        }
+        found
+    };
+    let mut shard = connect(cluster.shard_port).await;
+    run(
+        &mut shard,
+        &["SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1"],
+    )
+    .await;
+    for _ in 0..ROUNDS {
+        // Its next id is a part of what the server shows.
+        run(&mut c, &["INSERT INTO one (e) VALUES ('😀')"]).await;
+        assert_eq!(numbers(&mut c).await, [1.0, 1.0]);
+    }
+    let probes =
+        "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'CREATE%shardwright_shown%'";
+    let asked: u64 = shard.query_first(probes).await.unwrap().unwrap();
+    // Once for each of the three, and again where the answers grow old meanwhile.
+    assert!((3..ROUNDS).contains(&asked), "asked {asked} times");
+    // The server shows the same text as before.
+    run(&mut c, &["ALTER TABLE many MODIFY e ENUM('😁', '😀')"]).await;
+    assert_eq!(numbers(&mut c).await, [2.0, 2.0]);
+    cluster.stop();
+}

@@ -5,6 +5,7 @@ use super::objection::is_about_values;
 use super::scratch::Scratch;
 use super::select::{Selected, start};
 use super::source::Sources;
+use super::unshown::{self, Unshown};
 use crate::exec::bound::Bound;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::session::Stop;
@@ -17,13 +18,10 @@ use router::plan::staged::{Staged, StagedEffect, TargetShadow};
 use schema::exact;
 use schema::shadow::{Shadow, shadow, shadow_of_view};
 use schema::target::{TargetUse, target};
-use shard::{Batch, ConnClass, ServerConn, ShardError, StreamEnd};
+use shard::{Batch, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
-use std::rc::Rc;
 use std::time::Duration;
 
-/// How long a second connection waits for a table, which the session itself may have locked.
-const BESIDE_WAIT_S: u32 = 2;
 /// ER_BAD_FIELD_ERROR.
 const UNKNOWN_COLUMN: u16 = 1054;
 
@@ -162,19 +160,9 @@ async fn exactly(
 ) -> Result<String, Stop> {
     let read = match schema::shown::is_temporary_table(shown) {
         true => exact::definition(sources.conn(shard).await?, name).await,
-        false => exact::definition(&mut beside(sources.worker, shard).await?, name).await,
+        false => unshown::exactly(sources.worker, (shard, name), Unshown::Table(shown)).await,
     };
     read.map_err(|e| not_shown(name, &e))
-}
-
-/// A connection that may make a temporary table, which the session's transaction must not.
-async fn beside(worker: &Worker, shard: ShardId) -> Result<ServerConn, ShardError> {
-    let (pool, shards) = (worker.pool(shard)?, worker.shared.shards());
-    let handle = shards.get(worker.catalog().shard_name(shard));
-    let login = handle.map_or(&pool.login, |h| h.strongest());
-    let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-    exact::set_up(&mut conn, BESIDE_WAIT_S).await?;
-    Ok(conn)
 }
 
 fn not_shown(name: &TableName, error: &ShardError) -> Stop {
@@ -213,8 +201,8 @@ async fn shadow_of(
     let json = conn.json_columns(&name.quoted(), &texts).await?;
     let mut shadow = shadow_of_view((&rows, &json), &name.database, &name.table, keeps);
     if exact::may_be_inexact(&shadow.create) {
-        let mut conn = beside(sources.worker, shard).await?;
-        let create = exact::with_values(&mut conn, name, &shadow.create).await;
+        let create = Unshown::View(&shadow.create);
+        let create = unshown::exactly(sources.worker, (shard, name), create).await;
         shadow.create = create.map_err(|e| not_shown(name, &e))?;
     }
     Ok(shadow)
