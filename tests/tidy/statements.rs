@@ -13,7 +13,7 @@ const FIRST_WORDS: &str = "ALTER ANALYZE BEGIN CALL CHECK CHECKSUM COMMIT CREATE
 const SENDERS: [&str; 3] = [".run(", ".query(", ".prepare("];
 
 /// Texts that read like statements: the file or folder, and how they begin.
-const ALLOWED: [(&str, &str); 18] = [
+const ALLOWED: [(&str, &str); 17] = [
     // Planned and admitted as the client's own statement, or as a part of it.
     ("proxy/src/command.rs", "SHOW PROCESSLIST"),
     ("proxy/src/exec/beside_temporary.rs", "SELECT {nothing}"),
@@ -33,7 +33,6 @@ const ALLOWED: [(&str, &str); 18] = [
     // Rows that clients get.
     ("proxy/src/show/advice.rs", "ALTER TABLE {table} RESHARD"),
     ("proxy/src/show/grants.rs", "GRANT "),
-    ("proxy/src/show/sessions.rs", "LOCK TABLES"),
     // The quickstart is a client: its demo data, time zones, and examples that it prints.
     ("src/quickstart", ""),
     ("src/quickstart.rs", ""),
