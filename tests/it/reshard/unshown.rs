@@ -103,16 +103,12 @@ async fn such_letters_are_asked_for_once_and_again_after_a_change() {
         "CREATE VIEW seen AS SELECT id, e FROM many",
     ];
     run(&mut c, &statements).await;
-    let numbers = async |c: &mut Conn| {
-        let mut found = Vec::new();
-        for table in ["many", "seen"] {
-            let sql = format!(
-                "SELECT a.e + 0 FROM {table} a JOIN one b ON a.e = b.e ORDER BY a.id LIMIT 1"
-            );
-            found.push(c.query_first::<f64, _>(sql).await.unwrap().unwrap());
-        }
-        found
+    let number = async |c: &mut Conn, table: &str| {
+        let sql =
+            format!("SELECT a.e + 0 FROM {table} a JOIN one b ON a.e = b.e ORDER BY a.id LIMIT 1");
+        c.query_first::<f64, _>(sql).await.unwrap().unwrap()
     };
+    let numbers = async |c: &mut Conn| [number(c, "many").await, number(c, "seen").await];
     let mut shard = connect(cluster.shard_port).await;
     run(
         &mut shard,
@@ -132,5 +128,23 @@ async fn such_letters_are_asked_for_once_and_again_after_a_change() {
     // The server shows the same text as before.
     run(&mut c, &["ALTER TABLE many MODIFY e ENUM('😁', '😀')"]).await;
     assert_eq!(numbers(&mut c).await, [2.0, 2.0]);
+    // So it does for another table that takes the name.
+    let twin = [
+        "DROP VIEW seen",
+        "CREATE TABLE twin (id INT PRIMARY KEY, e ENUM('😀', '😁')) SHARD BY HASH (id)",
+        "INSERT INTO twin VALUES (1, '😀'), (2, '😁')",
+    ];
+    run(&mut c, &twin).await;
+    assert_eq!(number(&mut c, "many").await, 2.0);
+    run(&mut c, &["RENAME TABLE many TO x, twin TO many, x TO twin"]).await;
+    assert_eq!(number(&mut c, "many").await, 1.0);
+    let replace = [
+        "CREATE OR REPLACE TABLE one (id INT AUTO_INCREMENT PRIMARY KEY, e ENUM('😁', '😀')) \
+         SHARD BY SINGLE ON s1",
+        "INSERT INTO one (e) VALUES ('😀')",
+    ];
+    run(&mut c, &replace).await;
+    let of_one = "SELECT b.e + 0 FROM many a JOIN one b ON a.e = b.e ORDER BY a.id LIMIT 1";
+    assert_eq!(c.query_first(of_one).await.unwrap(), Some(2.0));
     cluster.stop();
 }

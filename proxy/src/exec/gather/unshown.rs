@@ -77,6 +77,8 @@ async fn connect(worker: &Worker, shard: ShardId) -> Result<ServerConn, ShardErr
     let handle = shards.get(worker.catalog().shard_name(shard));
     let login = handle.map_or(&pool.login, |h| h.strongest());
     let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
+    // Else a server that stands still would keep its turn from those who ask the shard's next one.
+    conn.watch(pool.health.clone());
     exact::set_up(&mut conn, LOCK_WAIT_S).await?;
     Ok(conn)
 }
