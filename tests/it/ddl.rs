@@ -2,7 +2,6 @@
 
 use crate::cluster::{Cluster, connect, database, error_of};
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
 
 #[tokio::test]
 async fn rows_without_a_column_list_are_placed_by_the_order_that_the_catalog_knows() {
@@ -249,6 +248,7 @@ async fn a_table_on_all_shards_can_be_like_one_on_a_single_shard() {
 
 #[tokio::test]
 async fn tables_change_their_names_on_all_shards_at_once() {
+    const SWAPS: u32 = 20;
     let (mut c, db) = database().await;
     let tables = [
         "CREATE TABLE ra (b INT, id INT, PRIMARY KEY (id, b)) SHARD BY HASH (id)",
@@ -259,33 +259,37 @@ async fn tables_change_their_names_on_all_shards_at_once() {
         c.query_drop(sql).await.unwrap();
     }
     let port = crate::cluster::shared().port;
-    let (mut writer, until) = (connect(port).await, Instant::now() + Duration::from_secs(4));
+    let mut writer = connect(port).await;
     writer.query_drop(format!("USE {db}")).await.unwrap();
+    let (written, mut progress) = tokio::sync::watch::channel(0);
     let writing = async {
-        let mut n = 0;
-        while Instant::now() < until {
-            n += 1;
+        while !written.is_closed() {
+            let n = *written.borrow() + 1;
             let rows: Vec<_> = (1..7).map(|id| format!("({n}, {id})")).collect();
             let insert = format!("INSERT INTO ra (b, id) VALUES {}", rows.join(", "));
             writer.query_drop(insert).await.unwrap();
+            written.send_replace(n);
         }
     };
     let renaming = async {
-        let mut renamed = 0;
-        while Instant::now() < until {
+        for _ in 0..SWAPS {
             let swap = "RENAME TABLE ra TO rtmp, rb TO ra, rtmp TO rb";
             c.query_drop(swap).await.unwrap();
-            renamed += 1;
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            // The second one from here has begun after the swap.
+            let before = *progress.borrow();
+            progress.wait_for(|n| *n >= before + 2).await.unwrap();
         }
-        renamed
+        drop(progress);
     };
-    let ((), renamed) = tokio::join!(writing, renaming);
-    assert!(renamed > 3, "{renamed}");
+    tokio::join!(writing, renaming);
+    let counts = "SELECT (SELECT COUNT(*) FROM ra), (SELECT COUNT(*) FROM rb)";
+    let (a, b): (u32, u32) = c.query_first(counts).await.unwrap().unwrap();
+    assert_eq!(a + b, 6 * *written.borrow());
+    assert!(a.min(b) >= 6 * SWAPS / 2, "{a} and {b} rows");
     let split = "SELECT b FROM (SELECT b, 1 t FROM ra UNION ALL SELECT b, 2 FROM rb) u \
                  GROUP BY b HAVING COUNT(DISTINCT t) > 1 OR COUNT(*) <> 6";
     let split: Vec<u32> = c.query(split).await.unwrap();
-    assert!(split.is_empty(), "{split:?} of {renamed} swaps");
+    assert!(split.is_empty(), "{split:?}");
 
     let family = [
         "CREATE TABLE parent (id INT PRIMARY KEY) SHARD BY HASH (id)",
