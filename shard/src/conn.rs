@@ -354,6 +354,15 @@ impl ServerConn {
         self.leaves_session = true;
     }
 
+    /// For requests that only read, and run no stored code. MariaDB reports a change of the session whenever
+    /// it opens a view of another database than the connection's, because it is in that one meanwhile.
+    pub async fn only_reading<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
+        let before = self.state_changed;
+        let done = work(self).await;
+        self.state_changed = before;
+        done
+    }
+
     /// True if a statement changed something of the session, and nobody has said what: stored code did, or
     /// the statement itself. Nobody else may have the connection then.
     pub fn state_is_unknown(&self) -> bool {

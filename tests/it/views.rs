@@ -1,7 +1,7 @@
 //! Views over tables with rows on several shards: made on all of them, read in parts or from copies, and
 //! changed by nobody.
 
-use crate::cluster::{database, error_of};
+use crate::cluster::{Cluster, connect, database, error_of};
 use crate::shardctl::{dba, fine};
 use crate::users::{add, column, databases, log_in};
 use mysql_async::Conn;
@@ -190,4 +190,42 @@ async fn a_view_is_read_with_the_rights_of_who_made_it() {
         let (code, text) = error_of(&mut c, sql).await;
         assert!([1044, 1142].contains(&code), "{sql}: {code} {text}");
     }
+}
+
+#[tokio::test]
+async fn connections_that_have_copied_a_view_are_used_again() {
+    const ROUNDS: usize = 20;
+    let cluster = Cluster::start("view-copies", 2, &["--workers", "1"]);
+    let mut c = connect(cluster.port).await;
+    let statements = [
+        "CREATE DATABASE w",
+        "CREATE DATABASE elsewhere",
+        "CREATE TABLE w.t (id INT PRIMARY KEY, v VARCHAR(9) COLLATE utf8mb4_bin) SHARD BY HASH (id)",
+        "CREATE TABLE w.u (id INT PRIMARY KEY, v VARCHAR(9) CHARSET latin1) SHARD BY HASH (id)",
+        "INSERT INTO w.t VALUES (1, 'a'), (2, 'b'), (3, 'a'), (4, 'c')",
+        "INSERT INTO w.u VALUES (5, 'a'), (6, 'b')",
+        "CREATE VIEW w.seen AS SELECT id, v FROM w.t",
+    ];
+    run(&mut c, &statements).await;
+    let mut shard = connect(cluster.shard_port).await;
+    let log = "SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1";
+    run(&mut shard, &[log]).await;
+    let join = "SELECT s.id FROM w.seen s JOIN w.u ON s.v = u.v ORDER BY s.id";
+    for (before, after) in [("DO 1", "DO 1"), ("BEGIN", "COMMIT")] {
+        run(&mut shard, &["TRUNCATE mysql.general_log"]).await;
+        for _ in 0..ROUNDS {
+            let mut c = connect(cluster.port).await;
+            run(&mut c, &["USE elsewhere", before]).await;
+            assert_eq!(c.query::<u32, _>(join).await.unwrap(), [1, 2, 3]);
+            run(&mut c, &[after]).await;
+        }
+        let readers = "SELECT COUNT(DISTINCT thread_id) FROM mysql.general_log \
+                       WHERE command_type = 'Execute' AND argument LIKE 'SELECT%FROM `w`.`seen`%'";
+        let readers: usize = shard.query_first(readers).await.unwrap().unwrap();
+        assert!(
+            (1..ROUNDS / 2).contains(&readers),
+            "{before}: {readers} connections"
+        );
+    }
+    cluster.stop();
 }

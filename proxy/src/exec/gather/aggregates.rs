@@ -39,6 +39,7 @@ pub(in crate::exec) async fn aggregates(
                 own: &[],
                 params: &part.params,
                 time,
+                of_view: false,
             };
             let batch = Batch::new(&part.table, &part.columns);
             if from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await? > 0 {

@@ -25,7 +25,9 @@ pub(super) async fn check(
                 continue;
             };
             let conn = sources.conn(*shard).await?;
-            if conn.is_constant_text(&name.quoted(), &own.name).await? {
+            let view = name.quoted();
+            let asked = conn.only_reading(async |c| c.is_constant_text(&view, &own.name).await);
+            if asked.await? {
                 let why = format!(
                     "its constant {} would no longer give way to the collation of {}; write COLLATE {} \
                      behind it in the view",

@@ -14,8 +14,7 @@ use router::plan::gather::GatherRoute;
 use router::plan::gather::estimate::Locks;
 use router::plan::gather::first_locked::FirstRowsRead;
 use router::plan::gather::schedule::{FetchStep, Schedule, TableRead};
-use router::plan::staged::Staged;
-use router::plan::staged::TargetShadow;
+use router::plan::staged::{Staged, TargetShadow};
 use schema::indexes::indexes;
 use shard::Batch;
 
@@ -186,6 +185,7 @@ impl<'r> Copying<'r> {
             params: read.params(),
             order: &order,
             time: self.time.filter(|_| needs_session),
+            of_view: table.is_view,
         };
         let bound = self.statement.2;
         if is_estimate {

@@ -3,7 +3,7 @@
 use super::in_order::InOrder;
 use super::objection::is_about_values;
 use super::scratch::Scratch;
-use super::select::{Selected, start};
+use super::select::Selected;
 use super::source::Sources;
 use super::unshown::{self, Unshown};
 use crate::exec::bound::Bound;
@@ -191,14 +191,17 @@ async fn shadow_of(
             false => Ok(shadow),
         };
     }
-    let rows = conn.column_definitions(&name.quoted()).await?;
+    let view = name.quoted();
+    let rows = conn.only_reading(async |conn| conn.column_definitions(&view).await);
+    let rows = rows.await?;
     let may_be_json = |row: &&Vec<String>| {
         let is_text =
             matches!(&row[..], [c, _, collation, ..] if keeps(c) && collation.starts_with("utf8"));
         is_text && flavor.mariadb
     };
     let texts = Vec::from_iter(rows.iter().filter(may_be_json).map(|row| &*row[0]));
-    let json = conn.json_columns(&name.quoted(), &texts).await?;
+    let json = conn.only_reading(async |conn| conn.json_columns(&view, &texts).await);
+    let json = json.await?;
     let mut shadow = shadow_of_view((&rows, &json), &name.database, &name.table, keeps);
     if exact::may_be_inexact(&shadow.create) {
         let create = Unshown::View(&shadow.create);
@@ -230,7 +233,7 @@ pub(super) async fn from_shards(
             }
             let own = query.own.iter().find(|(of, _)| *of == shard);
             let select = own.map_or(query.select, |(_, select)| select);
-            let stream = start(conn, select, (query.params, bound)).await?;
+            let stream = query.start(conn, select, bound).await?;
             streams.add(shard, stream);
         }
         copy(sources, (&mut streams, query.order), scratch, batch, budget).await

@@ -2,7 +2,7 @@
 //! copy has.
 
 use super::scratch::{Scratch, copying};
-use super::select::{Selected, start};
+use super::select::Selected;
 use super::source::Sources;
 use crate::exec::bound::Bound;
 use crate::session::Stop;
@@ -62,7 +62,7 @@ pub(super) async fn estimate(
     let mut largest = ReadEstimate::default();
     for shard in shards.iter().step_by(shards.len().saturating_sub(1).max(1)) {
         let conn = sources.conn(*shard).await?;
-        let mut rows = start(conn, &explain, (query.params, bound)).await?;
+        let mut rows = query.start(conn, &explain, bound).await?;
         while rows.next(conn).await? {
             largest = std::cmp::max_by_key(largest, expected(&rows), |e| e.rows());
         }

@@ -17,6 +17,26 @@ pub(in crate::exec) struct Selected<'q> {
     pub order: &'q [usize],
     /// NOW() in it, for all of them.
     pub time: Option<&'q str>,
+    /// It reads a view for its copy. One that calls stored code is never copied.
+    pub of_view: bool,
+}
+
+impl Selected<'_> {
+    /// Sends its SELECT, or another text with the same tables and parameters.
+    pub(super) async fn start(
+        &self,
+        conn: &mut ServerConn,
+        text: &[u8],
+        bound: Option<&Bound<'_>>,
+    ) -> Result<RowStream, Stop> {
+        let send = async |conn: &mut ServerConn| start(conn, text, (self.params, bound)).await;
+        if !self.of_view {
+            return send(conn).await;
+        }
+        let rows = conn.only_reading(send).await?;
+        conn.expect_no_changes();
+        Ok(rows)
+    }
 }
 
 /// Sends a SELECT with these of the statement's parameters.
