@@ -2,6 +2,7 @@
 
 mod answers;
 pub(crate) mod batching;
+pub(crate) mod exact_definitions;
 pub(crate) mod in_use;
 mod keep_images;
 mod kept_tables;
@@ -13,6 +14,7 @@ mod scheduling;
 pub(crate) mod texts;
 mod user_shares;
 
+use self::exact_definitions::ExactDefinitions;
 use self::in_use::InUse;
 use self::kept_tables::KeptTables;
 use self::lock_waits::LockWaits;
@@ -95,6 +97,7 @@ pub(crate) struct Worker {
     databases: RefCell<Vec<Rc<str>>>,
     /// What shards have said of texts.
     pub texts: Texts,
+    pub exact_definitions: ExactDefinitions,
 }
 
 impl Worker {
@@ -138,6 +141,7 @@ impl Worker {
             lexers: RefCell::default(),
             databases: RefCell::default(),
             texts: Texts::default(),
+            exact_definitions: ExactDefinitions::default(),
             shared,
         });
         worker.shared.worker_reached(index, worker.epoch());
