@@ -32,6 +32,11 @@ area! {
         "CREATE TABLE ... SELECT cannot fill {table} on several shards with foreign keys or with parameters; \
          create it, then INSERT the rows";
 
+    /// The columns of such a table are found by way of a temporary one, which cannot have partitions.
+    SelectIntoPartitioned { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE TABLE ... SELECT over several shards cannot give {table} a PARTITION BY; create it, then \
+         INSERT the rows";
+
     /// The table's shard would have to read the rows of others.
     SelectFromOthers = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "CREATE TABLE ... SELECT from tables on other shards is not supported with foreign keys or with \

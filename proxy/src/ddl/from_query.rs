@@ -7,6 +7,7 @@ use crate::exec::{self, Run, rows, transaction};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Session, Stop};
 use catalog::{ShardId, TableName};
+use errors::DdlError;
 use router::names::{Common, named};
 use router::traits::is_word;
 use router::{Plan, Refusal};
@@ -34,6 +35,15 @@ pub(super) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
     let name = &parts.name;
     if run.catalog.tables.contains_key(name) || is_of_one_shard(s, t, (name, at), run) {
         return None;
+    }
+    let head = &run.lexed.tokens[..at];
+    if head
+        .windows(2)
+        .any(|w| is_word(run.text, w[0], b"PARTITION") && is_word(run.text, w[1], b"BY"))
+    {
+        // Its definition would come from a temporary table, which cannot have partitions.
+        let table = name.to_string();
+        return Some(Err(DdlError::SelectIntoPartitioned { table }.into()));
     }
     Some(make(s, t, &parts, run).await)
 }

@@ -318,15 +318,13 @@ impl Read<'_> {
             searches,
             leading: None,
         };
-        let Some(a) = analysis.filter(|a| a.is_understood) else {
-            return Ok(gather);
-        };
-        if let Err(block) = self.select_partitions(&mut gather, a) {
+        let understood = analysis.filter(|a| a.is_understood);
+        if let Err(block) = self.select_partitions(&mut gather, understood) {
             let (why, block) = (gather.why, block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
         if !ignores && gather.searches.is_empty() && !gather.selects_partitions() {
-            gather.leading = self.leading(a);
+            gather.leading = understood.and_then(|a| self.leading(a));
         }
         Ok(gather)
     }

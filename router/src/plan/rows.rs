@@ -15,7 +15,7 @@ use crate::plan::{Access, Forward, Keyed, Local, Plan, Read, Target, insert, no_
 use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
 use catalog::{Placement, ShardId, TableName};
-use errors::{ErrorClass, Obstacle, ReadError};
+use errors::{Cause, ErrorClass, Obstacle, ReadError};
 use sql::lexer::Token;
 use sql::parse::{Doubt, ParseError};
 use sql::{Statement, TokenRange};
@@ -198,7 +198,9 @@ impl Read<'_> {
             // what needs shards apart, can run on copies.
             Err(refusal) if refusal.class() == ErrorClass::Unsupported => {
                 let gather = self.gather(Vec::new(), analysis, refusal.to_string());
-                let gather = gather.map_err(|_| refusal)?;
+                // Copies are the only way for such a view, so what forbids them is the reason.
+                let of_view = matches!(refusal.cause(), Cause::Read(ReadError::WholeView { .. }));
+                let gather = gather.map_err(|own| if of_view { own } else { refusal })?;
                 let Plan::Forward(f) = self.forward(statement, Target::Gathered) else {
                     return Err(no_shards());
                 };

@@ -423,6 +423,12 @@ impl Read<'_> {
             let block = "on copies of rows, changes need MySQL 8.0.23".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
+        if self.partition_clauses() > source.partition_clauses() {
+            let block =
+                "copies have no partitions, and it has PARTITION behind the table that it fills";
+            let block = block.to_string();
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
         self.check_triggers(source, &staged)?;
         let mut gather = source.copies(keyed, analysis, why)?;
         let changed = gather.tables.iter_mut();

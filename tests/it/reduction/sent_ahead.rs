@@ -71,11 +71,19 @@ async fn partitions_that_one_copy_cannot_stand_for_are_refused() {
     let (mut c, _db) = database().await;
     let create = "CREATE TABLE p (id INT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)' \
                   PARTITION BY HASH (id) PARTITIONS 2";
-    run(&mut c, &[create]).await;
+    let view = "CREATE VIEW sums AS SELECT v, COUNT(*) AS n FROM p PARTITION (p0) GROUP BY v";
+    run(&mut c, &[create, view]).await;
     for sql in [
         "SELECT 1 FROM p PARTITION (p0) a JOIN p b ON b.id = a.v",
         "SELECT 1 FROM p PARTITION (p0) a JOIN p PARTITION (p1) b ON b.id = a.v",
         "UPDATE p PARTITION (p0) SET id = id + 1",
+        "INSERT INTO p PARTITION (p0) SELECT id + 2, v FROM p",
+        "REPLACE INTO p PARTITION (p0) SELECT id + 1, v FROM p PARTITION (p0)",
+        "INSERT INTO p PARTITION (p0) VALUES (2, 0) ON DUPLICATE KEY UPDATE id = id + 2",
+        "LOAD DATA LOCAL INFILE 'rows' INTO TABLE p PARTITION (p0)",
+        "CREATE TABLE made SELECT * FROM p PARTITION (p0)",
+        "CREATE TABLE made PARTITION BY HASH (id) PARTITIONS 2 SELECT * FROM p",
+        "SELECT * FROM sums",
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(

@@ -5,18 +5,43 @@ use super::Gather;
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstance;
 use crate::plan::Read;
+use crate::traits::is_word;
 use crate::views;
 use catalog::{SameName, Table};
 use sql::splice::excerpt;
-use sql::{Op, TokenRange};
+use sql::{Op, Token, TokenKind, TokenRange};
 
 impl Read<'_> {
-    /// Gives each table its clauses; an error says why one copy cannot stand for what they select.
+    /// Gives each table its clauses; an error says why copies cannot stand for what they select.
     pub(super) fn select_partitions(
         self,
         gather: &mut Gather,
-        a: &Analysis<'_>,
+        analysis: Option<&Analysis<'_>>,
     ) -> Result<(), &'static str> {
+        if let Some(a) = analysis {
+            self.give_clauses(gather, a)?;
+        }
+        let given = gather.tables.iter().map(|t| t.partitions.len());
+        if given.sum::<usize>() < self.partition_clauses() {
+            return Err("copies have no partitions, and its PARTITION clause cannot be sent ahead");
+        }
+        // As servers write the definition of a view.
+        let mut views = gather.tables.iter().filter_map(|t| t.computed());
+        match views.any(|query| query.contains("` PARTITION (")) {
+            true => Err("copies have no partitions, and a view that it reads selects some"),
+            false => Ok(()),
+        }
+    }
+
+    /// How many times its tokens have `PARTITION (`.
+    pub(in crate::plan) fn partition_clauses(self) -> usize {
+        let begins = |pair: &&[Token]| {
+            is_word(self.text, pair[0], b"PARTITION") && pair[1].kind == TokenKind::Op(Op::LParen)
+        };
+        self.tokens.windows(2).filter(begins).count()
+    }
+
+    fn give_clauses(self, gather: &mut Gather, a: &Analysis<'_>) -> Result<(), &'static str> {
         let words = |at: &TokenRange| excerpt(self.text, a.tokens, *at).to_ascii_uppercase();
         for copied in &mut gather.tables {
             let is_use = |i: &&TableInstance| i.table().is_some_and(|t| t.name == copied.name);
