@@ -1,5 +1,6 @@
 //! The primitives that plans are run with, one a file, and one run of a statement as they all see it.
 
+mod accepted;
 mod account_tables;
 pub(crate) mod admission;
 pub(crate) mod all_or_nothing;
@@ -133,6 +134,8 @@ impl<'a> Run<'a> {
                 locked_tables: locked > 0,
                 locked_in_part: locked > 0 && locked < self.catalog.shards.len(),
                 cursor: self.wants_cursor(),
+                rounds_as_cursor: self.bound.is_some_and(|b| b.has_declined_cursor)
+                    && s.worker.flavor.get().mariadb,
                 prepared: self.bound.is_some(),
                 explicit_ids: s.worker.shared.config.explicit_ids,
             },

@@ -94,6 +94,9 @@ pub(crate) struct CachedPlan {
     pub readers: OnceCell<Option<Rc<Readers>>>,
     /// Its rows turned out to have values that are not merged exactly: they are copied.
     pub is_unfit_to_merge: Cell<bool>,
+    /// A hash of the clauses and the sql_mode with which a server has last accepted it, where shards get
+    /// another text.
+    pub accepted: Cell<Option<u64>>,
 }
 
 impl std::ops::Deref for CachedPlan {
@@ -136,6 +139,7 @@ impl CachedPlan {
             eligibility: Eligibility::new(reads.unique),
             readers: OnceCell::new(),
             is_unfit_to_merge: Cell::new(false),
+            accepted: Cell::new(None),
         })
     }
 

@@ -18,6 +18,7 @@ mod compare;
 mod compensating;
 mod configured;
 mod counters;
+mod cursors;
 mod ddl;
 mod deadlocks;
 mod definitions;

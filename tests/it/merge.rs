@@ -1,12 +1,15 @@
 //! Streams of several shards that are merged: interruptible, never short, and nothing stays behind.
 
-use crate::cluster::{Cluster, connect, database, error_of, shared};
+use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
+use crate::compare::Pair;
 use crate::configured::servers_of;
 use crate::gather::wait_for_statements;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
+
+pub const REGROUPED: &str = include_str!("../compare/regrouped.sql");
 
 /// A table with rows 1 to `n` on both shards.
 async fn fill(c: &mut Conn, n: u32) {
@@ -27,6 +30,14 @@ async fn fill(c: &mut Conn, n: u32) {
 async fn plan_of(c: &mut Conn, sql: &str) -> String {
     let lines: Vec<(String, String)> = c.query(format!("EXPLAIN SHARD {sql}")).await.unwrap();
     lines[0].1.clone()
+}
+
+#[tokio::test]
+async fn what_one_server_refuses_is_not_merged() {
+    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let mut pair = Pair::between(ours.await, theirs.await, "regrouped").await;
+    pair.corpus(REGROUPED).await;
+    pair.check(200);
 }
 
 #[tokio::test]

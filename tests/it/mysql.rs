@@ -242,6 +242,11 @@ async fn mysql_aggregates_are_folded_as_one_server_computes_them() {
     let mut pair = pair.in_any_order();
     pair.corpus(folded::LOOKALIKES).await;
     pair.check(300);
+    let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let pair = Pair::between(ours, connect(servers[2].port).await, "regrouped").await;
+    let mut pair = pair.in_any_order();
+    pair.corpus(crate::merge::REGROUPED).await;
+    pair.check(200);
 }
 
 async fn a_shard_of_another_kind_is_not_used(other: &MySql) {

@@ -207,6 +207,7 @@ async fn execution(
         types,
         long: Vec::new(),
         flags: 0,
+        has_declined_cursor: false,
         key: statement_key(s, &statement.text, statement.database.on_servers()),
     };
     let run = Run {

@@ -51,6 +51,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
         types,
         long,
         flags: if has_cursor { e.flags } else { 0 },
+        has_declined_cursor: false,
         key,
     };
     in_its_database(s, statement, async |s, plan, catalog| {

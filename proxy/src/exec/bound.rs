@@ -27,6 +27,8 @@ pub(crate) struct Bound<'a> {
     pub long: LongData,
     /// Cursor flags.
     pub flags: u8,
+    /// The client has asked for a cursor, and gets all rows at once.
+    pub has_declined_cursor: bool,
     /// The worker's number of the text.
     pub key: u64,
 }
@@ -48,6 +50,7 @@ impl Bound<'_> {
             types: self.types.clone(),
             long: self.long.clone(),
             flags: 0,
+            has_declined_cursor: self.has_declined_cursor,
             key: ONCE,
         }
     }
@@ -72,6 +75,7 @@ impl Bound<'_> {
             types,
             long,
             flags: 0,
+            has_declined_cursor: self.has_declined_cursor,
             key: ONCE,
         })
     }
@@ -80,6 +84,7 @@ impl Bound<'_> {
     pub(crate) fn without_cursor(&self) -> Bound<'_> {
         Bound {
             key: self.key,
+            has_declined_cursor: true,
             ..self.once(self.statement)
         }
     }

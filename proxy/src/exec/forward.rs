@@ -2,8 +2,8 @@
 
 use super::cursor::close_cursor;
 use super::{
-    Run, any_shard, call, home_of_own_tables, leased, pipelined, resolve, sizes, text_keys,
-    together,
+    Run, accepted, any_shard, call, home_of_own_tables, leased, pipelined, resolve, sizes,
+    text_keys, together,
 };
 use crate::session::{Done, Session};
 use errors::{Cause, ReadError};
@@ -76,6 +76,8 @@ async fn resolved_first(
     (route, otherwise): (ResolveRoute, Operator),
     run: Run<'_>,
 ) -> Done {
+    accepted::check(s, &route.shards, 0, run).await?;
+    s.branches.release_idle();
     let rest =
         async |s: &mut Session, f: &Forward, run: Run<'_>| Box::pin(forward(s, f, run)).await;
     if let Some(done) = resolve::run(s, (f, &route), run, rest).await {

@@ -28,7 +28,7 @@ use self::request::request;
 use self::rows::{End, Merge, Taken};
 use self::send::{failed, send};
 use super::streams::{ServerConns, Streams};
-use super::{Run, leased};
+use super::{Run, accepted, leased};
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -76,6 +76,9 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
     }
     if route.fold.is_some() && !can_fold(s, route) {
         return Ok(Merged::NotThisTime);
+    }
+    if let Some(variant) = route.regrouped {
+        Box::pin(accepted::check(s, &route.shards, variant, run)).await?;
     }
     if route.first_locked.is_some() {
         for portions in Box::pin(portions(s, route, run)).await? {

@@ -187,6 +187,8 @@ pub struct SessionFacts {
     pub locked_in_part: bool,
     /// The client wants a cursor.
     pub cursor: bool,
+    /// It wanted one and gets all rows at once, where a server's cursor would round numbers: on MariaDB.
+    pub rounds_as_cursor: bool,
     /// It is an execution of a prepared statement.
     pub prepared: bool,
     /// A statement may give ids that no shard can tell to be unique.

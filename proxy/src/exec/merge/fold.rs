@@ -66,7 +66,9 @@ impl Folds {
         for (at, combine) in groups.columns.iter().enumerate().chain(added) {
             let columns = (at, visible);
             let aggregate = match combine {
-                Combine::Double(d) => Aggregate::Double(double::Running::new(d, shape, columns)?),
+                Combine::Double(d) => {
+                    Aggregate::Double(double::Running::new(d, shape, columns, fold.rounds(d))?)
+                }
                 Combine::Concat(t) => Aggregate::Concat(concat::Joined::new(t, shape, columns)?),
                 _ => continue,
             };

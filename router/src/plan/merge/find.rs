@@ -216,10 +216,13 @@ impl<'s, 'a> Finder<'s, 'a> {
 
     /// LIMIT, if its values can be read; the outer `None` says that they cannot.
     pub(super) fn limit(&self, is_pushed: bool) -> Option<Option<Limit>> {
+        let clause = self.query.clauses.limit.map(|c| c.whole);
         let Some(rows) = &self.query.limit else {
-            return self.query.offset.is_none().then_some(None);
+            return (self.query.offset.is_none() && clause.is_none()).then_some(None);
         };
-        self.query.clauses.limit?;
+        // The parser takes more than servers do, and shards would not see it: LIMIT ALL, LIMIT (1).
+        let tokens = if self.query.offset.is_some() { 4 } else { 2 };
+        clause.filter(|c| c.end - c.start == tokens)?;
         let number = |p: &Piece<'_>| source(self.a.tokens, p.expr);
         let offset = match &self.query.offset {
             Some(offset) => Some(number(offset)?),

@@ -14,6 +14,7 @@ use crate::analyze::class::Class;
 use crate::analyze::comparison::{Comparison, of_column};
 use crate::analyze::condition::source;
 use crate::args::{Args, Source};
+use crate::plan::forward::RouteContext;
 use catalog::SameName;
 use catalog::definition::TableDefinition;
 use sql::ident::quote_name;
@@ -50,6 +51,7 @@ pub(super) struct Fold {
     needs_description: bool,
     is_in_key_order: bool,
     keeps_group_order: bool,
+    has_table_of_groups: bool,
 }
 
 /// The same for one execution.
@@ -62,6 +64,22 @@ pub struct FoldRoute {
     pub is_in_key_order: bool,
     /// Groups come in the order in which a server makes them, by which it counts rows in its warnings.
     pub keeps_group_order: bool,
+    rounds_as_cursor: bool,
+    /// One server keeps the groups in a temporary table while it reads the rows.
+    has_table_of_groups: bool,
+}
+
+impl FoldRoute {
+    /// True if one server would round the value to the decimals of its column, in the table of a cursor.
+    /// A sum keeps its digits, and so does a variance that goes there straight from the rows.
+    pub fn rounds(&self, folded: &FoldedDouble) -> bool {
+        let keeps_digits = match folded.statistic {
+            Statistic::Sum => folded.is_bare,
+            Statistic::Average => false,
+            Statistic::Spread { .. } => folded.is_bare && !self.has_table_of_groups,
+        };
+        self.rounds_as_cursor && !keeps_digits
+    }
 }
 
 impl Fold {
@@ -75,7 +93,8 @@ impl Fold {
         splices.replace(end..end, format!("{before}{}", self.group_by));
     }
 
-    pub(super) fn route(&self, args: &Args<'_>) -> FoldRoute {
+    pub(super) fn route(&self, cx: &RouteContext<'_>) -> FoldRoute {
+        let args = &cx.args;
         let description = self.needs_description.then(|| {
             let mut splices = Splices::default();
             if let Some(token) = self.unlimited_end {
@@ -88,6 +107,8 @@ impl Fold {
             description,
             is_in_key_order: self.is_in_key_order,
             keeps_group_order: self.keeps_group_order,
+            rounds_as_cursor: cx.session.rounds_as_cursor,
+            has_table_of_groups: self.has_table_of_groups,
         }
     }
 }
@@ -224,6 +245,16 @@ impl<'s, 'a> Finder<'s, 'a> {
         columns.iter().enumerate().any(changes)
     }
 
+    /// True if a server that reads the primary key meets one group after the other, or there are none.
+    fn is_grouped_by_key(&self, groups: &[Group<'s, 'a>]) -> Option<bool> {
+        let key = self.order_of_rows(Vec::new())?.columns;
+        let is_column = |(g, (name, _)): (&Group<'s, 'a>, &(String, bool))| {
+            let column = self.column(g.piece, g.piece.expr);
+            column.is_some_and(|c| c.name.is_name(name))
+        };
+        Some(groups.iter().zip(&key).all(is_column))
+    }
+
     /// Adds the keys by which rows come within `groups`, which come in `order`.
     pub(super) fn fold(
         &mut self,
@@ -264,6 +295,8 @@ impl<'s, 'a> Finder<'s, 'a> {
             needs_description: !groups.is_empty() && !sorts_once,
             is_in_key_order: self.order_of_rows(Vec::new()).as_ref() == Some(rows),
             keeps_group_order: order.iter().map(|(g, _)| *g).eq(0..groups.len()),
+            has_table_of_groups: !self.calls().any(is_concat)
+                && self.is_grouped_by_key(groups) == Some(false),
         })
     }
 }

@@ -23,7 +23,7 @@ fn is_by_groups(piece: &Piece<'_>, groups: &[Group<'_, '_>]) -> bool {
 
 /// An expression that makes groups.
 pub(super) struct Group<'p, 'a> {
-    piece: &'p Piece<'a>,
+    pub piece: &'p Piece<'a>,
     pub key: Key,
     pub tokens: TokenRange,
 }

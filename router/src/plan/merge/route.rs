@@ -8,6 +8,7 @@ use crate::plan::forward::{RouteContext, Shards};
 use catalog::ShardId;
 use sql::splice::{Splices, excerpt};
 use sql::{TokenKind, TokenRange};
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A column of the rows that shards send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +72,9 @@ pub struct MergeRoute {
     pub first_locked: Option<FirstLocked>,
     /// A column with literals that name each row, which are kept for another statement.
     pub literals: Option<ColumnAt>,
+    /// Shards group or sort by other expressions than the client does, so they may accept a statement that
+    /// is not valid. The number is the same for texts of this plan that are equally valid.
+    pub regrouped: Option<u64>,
 }
 
 impl MergeRoute {
@@ -106,10 +110,7 @@ impl Merge {
         let (mut limit, mut offset) = (None, 0);
         if let Some(l) = &self.limit {
             limit = Some(args.count(l.rows)?);
-            offset = match l.offset {
-                Some(source) => args.count(source)?,
-                None => 0,
-            };
+            offset = l.offset.map_or(Some(0), |source| args.count(source))?;
         }
         if let (None, Some(rows)) = (&self.limit, session.select_limit) {
             // Each shard gives so many at most, the first by these keys.
@@ -141,7 +142,7 @@ impl Merge {
             hidden: self.hidden.len(),
             keys,
             groups: self.groups.clone(),
-            fold: self.fold.as_ref().map(|f| f.route(args)),
+            fold: self.fold.as_ref().map(|f| f.route(cx)),
             having,
             leave,
             offset,
@@ -149,6 +150,7 @@ impl Merge {
             is_only_way: false,
             first_locked: None,
             literals: None,
+            regrouped: self.regrouped(args),
         };
         route.first_locked = pushed.and_then(|rows| self.first_locked(&route, rows, args));
         Some(route)
@@ -175,7 +177,22 @@ impl Merge {
             is_only_way: true,
             first_locked: None,
             literals: None,
+            regrouped: None,
         }
+    }
+
+    fn regrouped(&self, args: &Args<'_>) -> Option<u64> {
+        let tail = &self.tail;
+        if tail.order_by.is_none() && tail.group_also.is_none() && self.fold.is_none() {
+            return None;
+        }
+        // Their literals decide whether an expression of ORDER BY is one that is selected.
+        let items = TokenRange::new(0, self.last_item + 1);
+        let mut hasher = DefaultHasher::new();
+        for range in tail.order_by.into_iter().chain([items]) {
+            excerpt(args.text, args.tokens, range).hash(&mut hasher);
+        }
+        Some(hasher.finish())
     }
 
     fn sort_keys(&self, keys: &[(Key, bool)], args: &Args<'_>) -> Option<Vec<SortKey>> {

@@ -20,6 +20,8 @@ pub(super) struct Running {
     /// The digits of ROUND, and what it makes of a small negative number.
     round: Option<(Reader, Reader)>,
     decimals: u8,
+    /// The client gets it as a column with these decimals stores it.
+    is_stored: bool,
     count: u64,
     /// The sum; for a variance, that of the squared distances from `mean` (Welford's method).
     sum: f64,
@@ -32,6 +34,7 @@ impl Running {
         plan: &FoldedDouble,
         shape: &RowShape<'_>,
         (at, visible): (usize, usize),
+        is_stored: bool,
     ) -> Option<Self> {
         let added = |n: usize| Reader::of_value(shape, visible + n);
         let whole = |c: &&wire::column::ResultColumn| c.decimals >= DECIMALS_FLOATING;
@@ -49,6 +52,7 @@ impl Running {
                 .get(at)
                 .filter(|c| c.kind == t::DOUBLE)?
                 .decimals,
+            is_stored,
             count: 0,
             sum: 0.0,
             mean: 0.0,
@@ -132,9 +136,18 @@ impl Running {
     pub(super) fn cell(&self, number: f64, format: RowFormat) -> Vec<u8> {
         match format {
             RowFormat::Text => double_text::text(number, self.decimals).into_bytes(),
+            RowFormat::Binary if self.is_stored && self.has_fixed_decimals() => {
+                stored(number, self.decimals).to_le_bytes().to_vec()
+            }
             RowFormat::Binary => number.to_le_bytes().to_vec(),
         }
     }
+}
+
+/// What a column of type DOUBLE(m,d) makes of a number: it rounds the fraction alone, unlike ROUND.
+fn stored(number: f64, decimals: u8) -> f64 {
+    let (whole, scale) = (number.floor(), 10u128.pow(decimals.into()) as f64);
+    whole + ((number - whole) * scale).round_ties_even() / scale
 }
 
 /// ROUND; `zero` is what becomes of a negative number that is rounded away.

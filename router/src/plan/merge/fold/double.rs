@@ -41,6 +41,8 @@ pub struct FoldedDouble {
     /// For ROUND around it: the column with the digits, and one with what a small negative number is rounded
     /// to, which has a sign on some servers.
     pub round: Option<(usize, usize)>,
+    /// No function stands around it.
+    pub(super) is_bare: bool,
 }
 
 fn statistic(name: &str) -> Option<Statistic> {
@@ -88,6 +90,7 @@ impl<'a> Finder<'_, 'a> {
             statistic,
             value,
             round,
+            is_bare: wrapped.is_bare,
         };
         Some((Combine::Double(folded), order))
     }
