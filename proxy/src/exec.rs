@@ -34,6 +34,7 @@ pub(crate) mod rows;
 mod scatter;
 pub(crate) mod session_values;
 pub(crate) mod set;
+mod side_lease;
 pub(crate) mod sizes;
 mod snapshot;
 mod stage;

@@ -23,6 +23,7 @@ pub mod instance;
 mod items;
 pub mod leading;
 pub mod link;
+mod mixed_types;
 pub mod origin;
 pub mod outline_text;
 mod pieces;

@@ -12,6 +12,8 @@ SELECT t.id, u.w FROM t JOIN u ON u.t_id = t.id ORDER BY u.id /* any join order 
 SELECT id, RANK() OVER (ORDER BY v) FROM t ORDER BY id
 SELECT COALESCE(SUM(v), 0) FROM t
 SELECT COUNT(*) FROM t JOIN lone ON lone.n = t.v JOIN ref ON ref.id = lone.id
+SELECT id FROM lone WHERE n > (SELECT MIN(g) FROM t) ORDER BY id
+SELECT g FROM t UNION SELECT w FROM u ORDER BY 1
 UPDATE t SET v = v + 100 ORDER BY v, id LIMIT 3
 UPDATE t SET id = id + 40 WHERE g = 1
 INSERT INTO t SELECT id + 200, t_id, w FROM u

@@ -124,6 +124,17 @@ DELETE FROM x WHERE n IN (SELECT id FROM y WHERE n % 50 = 0) ORDER BY id LIMIT 3
 INSERT INTO b SELECT x.id, y.id FROM x JOIN y ON y.id = x.n WHERE y.n > 99 ORDER BY x.id LIMIT 3
 SELECT * FROM b ORDER BY id
 SELECT SUM(id) FROM x
+-- MariaDB compares a number with an ENUM or SET in one way in a SELECT, and in another in a change.
+CREATE TABLE states (id INT PRIMARY KEY, n INT, g INT, e ENUM('7', '8', '9'), s SET('7', '8')) COMMENT 'shard by hash(id)'
+CREATE TABLE codes (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
+CREATE TABLE taken (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
+INSERT INTO states (id, n, g) VALUES ROWS
+UPDATE states SET e = IF(g = 0, 3, 2), s = IF(g = 0, 3, 2)
+INSERT INTO codes VALUES (1, 2), (2, 2), (3, 2), (4, 1)
+INSERT INTO taken SELECT id FROM states WHERE NOT EXISTS (SELECT 1 FROM codes WHERE codes.n = e) ORDER BY id LIMIT 40
+DELETE FROM states WHERE NOT EXISTS (SELECT 1 FROM codes WHERE codes.n = s) ORDER BY id LIMIT 30
+SELECT COUNT(*), SUM(id) FROM taken
+SELECT COUNT(*), SUM(id) FROM states
 -- The session sorts by more of a text than servers usually do.
 CREATE TABLE l (id INT PRIMARY KEY, n INT, s VARCHAR(1200)) COMMENT 'shard by hash(id)'
 INSERT INTO l SELECT id, n, CONCAT(REPEAT('a', 1100), 900 - id) FROM y

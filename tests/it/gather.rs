@@ -175,6 +175,53 @@ pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
     panic!("never {count} statements with {like}");
 }
 
+/// Waits until a query on a shard gives a number that passes, and gives it.
+async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool) -> u32 {
+    for _ in 0..3000 {
+        let number = shard.query_first(query).await.unwrap().unwrap();
+        if passes(number) {
+            return number;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    panic!("waited in vain: {query}");
+}
+
+#[tokio::test]
+async fn kill_reaches_connections_beside_the_session() {
+    const WAITING: &str =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for table%'";
+    const KILLS: &str = "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS \
+                         WHERE VARIABLE_NAME = 'COM_KILL'";
+    let cluster = Cluster::start("kill_beside", 2, &[]);
+    let mut other = connect(cluster.port).await;
+    other.query_drop("CREATE DATABASE d").await.unwrap();
+    other.query_drop("USE d").await.unwrap();
+    fill(&mut other, 20).await;
+    let mut shard = connect(cluster.shard_port).await;
+    for (begin, sql) in [
+        ("DO 0", "SELECT COALESCE(SUM(v), 0) FROM d.t"),
+        ("DO 0", "SELECT 1 FROM d.t a JOIN d.t b ON b.id = a.v"),
+        ("BEGIN", "SELECT id FROM d.t ORDER BY id LIMIT 2 FOR UPDATE"),
+    ] {
+        let mut c = connect(cluster.port).await;
+        let id: Option<u64> = c.query_first("SELECT CONNECTION_ID()").await.unwrap();
+        c.query_drop(begin).await.unwrap();
+        shard.query_drop("LOCK TABLES d.t WRITE").await.unwrap();
+        let before = number_when(&mut shard, KILLS, |_| true).await;
+        let waiting = tokio::spawn(async move { error_of(&mut c, sql).await });
+        number_when(&mut shard, WAITING, |n| n > 0).await;
+        let kill = format!("KILL QUERY {}", id.unwrap());
+        other.query_drop(kill).await.unwrap();
+        assert_eq!(waiting.await.unwrap().0, 1317, "{sql}");
+        // Without one, the server would go on until it sees that the connection is closed.
+        number_when(&mut shard, KILLS, |n| n > before).await;
+        number_when(&mut shard, WAITING, |n| n == 0).await;
+        shard.query_drop("UNLOCK TABLES").await.unwrap();
+    }
+    cluster.stop();
+}
+
 #[tokio::test]
 async fn kill_ends_a_statement_on_copies() {
     let (mut c, db) = database().await;

@@ -41,6 +41,29 @@ async fn what_one_server_refuses_is_not_merged() {
 }
 
 #[tokio::test]
+async fn a_shard_that_prepares_no_more_statements_still_merges() {
+    let cluster = Cluster::start("merge_unprepared", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    c.query_drop("CREATE DATABASE d").await.unwrap();
+    c.query_drop("USE d").await.unwrap();
+    fill(&mut c, 20).await;
+    let mut first = connect(cluster.shard_port).await;
+    let limit = |to: &str| format!("SET GLOBAL max_prepared_stmt_count = {to}");
+    first.query_drop(limit("0")).await.unwrap();
+    c.query_drop("SET sql_mode = 'ONLY_FULL_GROUP_BY'")
+        .await
+        .unwrap();
+    let valid = c.query_first("SELECT COUNT(*) AS n FROM t ORDER BY n");
+    assert_eq!(valid.await.unwrap(), Some(20));
+    // What could not be asked is not remembered as accepted.
+    let invalid = "SELECT COUNT(*) FROM t ORDER BY id";
+    c.query_drop(invalid).await.unwrap();
+    first.query_drop(limit("DEFAULT")).await.unwrap();
+    assert_eq!(error_of(&mut c, invalid).await.0, 1140);
+    cluster.stop();
+}
+
+#[tokio::test]
 async fn kill_ends_a_merge_and_its_transaction_goes_on() {
     let (mut c, _db) = database().await;
     fill(&mut c, 20).await;

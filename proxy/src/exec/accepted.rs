@@ -10,6 +10,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// ER_NO_SUCH_TABLE: a single table of the statement is on another shard.
 const NO_SUCH_TABLE: u16 = 1146;
+/// ER_MAX_PREPARED_STMT_COUNT_REACHED, which says nothing about the statement.
+const TOO_MANY_PREPARED: u16 = 1461;
 
 /// Has the first shard prepare the statement, unless the plan knows that it can. An error is the client's.
 /// `variant` differs between texts of the plan whose literals may decide that.
@@ -33,6 +35,7 @@ pub(super) async fn check(
     let acquiring = s.branches.acquire_to_read(worker, client, shard, variables);
     unless_ended(worker, &s.io, &client.info, acquiring).await??;
     match leased::ask_by(s, shard, async |conn| columns_of(conn, run.text).await).await {
+        Ok(Err(err)) if err.code == TOO_MANY_PREPARED => Ok(()),
         Ok(Err(err)) if err.code != NO_SUCH_TABLE => {
             s.check_after_error(shards).await;
             Err(Stop::Server(err))

@@ -2,7 +2,7 @@
 
 use crate::session::settings::is_on;
 use crate::session::transaction::Open;
-use crate::session::waiting::spawn_kill;
+use crate::session::waiting::end_unawaited;
 use catalog::{ShardId, TableName};
 use shard::verbs::status::{Counted, Scope};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
@@ -188,12 +188,7 @@ impl Branch {
     /// waits for it only when it is done, and keeps its locks until then. True if the session cannot go on
     /// without what it had there: locks, variables, and temporary tables, which may hide others.
     pub(crate) fn give_up(&mut self) -> bool {
-        let login = self.lease.login();
-        if self.lease.awaits_answer()
-            && let Ok(conn) = self.lease.conn()
-        {
-            spawn_kill(login, conn.thread_id);
-        }
+        end_unawaited(&mut self.lease);
         self.lease.discard();
         let pins = &self.pins;
         pins.locked_tables || pins.named_locks || pins.may_have_tables() || pins.variables_apart

@@ -8,8 +8,8 @@ use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
 use errors::SessionError;
 use pin_project_lite::pin_project;
-use shard::Login;
 use shard::net::Peek;
+use shard::{Lease, Login};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
@@ -98,6 +98,16 @@ pub(crate) fn spawn_kill(login: Login, thread_id: u32) {
             tracing::debug!(%error, "KILL QUERY did not reach the shard");
         }
     });
+}
+
+/// Ends what still runs on a connection that is about to be closed. A server notices that late: when the
+/// statement is done, or once a second while it waits for a table.
+pub(crate) fn end_unawaited(lease: &mut Lease) {
+    if lease.awaits_answer()
+        && let Ok(thread_id) = lease.conn().map(|conn| conn.thread_id)
+    {
+        spawn_kill(lease.login(), thread_id);
+    }
 }
 
 /// What ends a wait.

@@ -34,6 +34,10 @@ impl<'a> Analysis<'a> {
         if self.first_rows(instance).is_some() || !self.sends_own_conditions(block, instance) {
             return None;
         }
+        // Another query will say whether the rows were enough, and must judge them as the statement does.
+        if !self.links_alike_values() {
+            return None;
+        }
         let from = match query {
             Some(_) => clauses.from?.content,
             None => self.instances[instance].tokens?,

@@ -2,6 +2,7 @@
 
 use crate::session::branch::Branch;
 use crate::session::client_state::ClientState;
+use crate::session::waiting::end_unawaited;
 use crate::session::{Session, Stop};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, TableName};
@@ -384,10 +385,12 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        match &mut self.owner {
-            Owner::Statement(lease) if !self.closed => lease.discard(),
-            Owner::Session(branch) if !self.closed => branch.lease.discard(),
-            _ => {}
-        }
+        let lease = match &mut self.owner {
+            Owner::Statement(lease) if !self.closed => lease,
+            Owner::Session(branch) if !self.closed => &mut branch.lease,
+            _ => return,
+        };
+        end_unawaited(lease);
+        lease.discard();
     }
 }

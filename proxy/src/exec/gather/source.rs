@@ -2,6 +2,7 @@
 //! leases with one read view for all tables of a shard.
 
 use super::scratch::copying_settings;
+use crate::exec::side_lease::SideLease;
 use crate::exec::streams::ServerConns;
 use crate::session::Stop;
 use crate::session::branches::Branches;
@@ -9,7 +10,7 @@ use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{AvailabilityError, WriteError};
-use shard::{Begin, Lease, ServerConn, Settings};
+use shard::{Begin, ServerConn, Settings};
 use std::rc::Rc;
 
 /// Where rows come from.
@@ -24,7 +25,7 @@ pub(in crate::exec) struct Sources<'s> {
     of_session: bool,
     /// Several tables are read from each shard.
     one_view: bool,
-    leases: Vec<(ShardId, Lease)>,
+    leases: Vec<(ShardId, SideLease)>,
     /// User variables are read.
     variables: bool,
     /// Rows are changed: the branches must commit together.
@@ -230,7 +231,7 @@ impl<'s> Sources<'s> {
         let pool = self.worker.pool(shard)?;
         let database = self.database();
         let lease = pool.lease(self.client.class, &self.settings, database);
-        let mut lease = lease.await?;
+        let mut lease = SideLease(lease.await?);
         lease.note_calls(&self.branches.calls, shard.0);
         let conn = lease.conn()?;
         conn.plan_session(&self.settings, database);
@@ -248,7 +249,7 @@ impl<'s> Sources<'s> {
 
     /// The same where a read may have failed: a connection with an answer due is closed.
     pub(super) async fn abandon(&mut self) {
-        let is_clean = |lease: &mut Lease| lease.conn().is_ok_and(|conn| !conn.dirty);
+        let is_clean = |lease: &mut SideLease| lease.conn().is_ok_and(|conn| !conn.dirty);
         self.leases.retain_mut(|(_, lease)| is_clean(lease));
         if self.close().await.is_err() {
             self.leases.clear();

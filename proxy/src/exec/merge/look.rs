@@ -4,6 +4,7 @@
 use super::request::{ROW_BYTES_MAX, request};
 use super::rows::{End, Merge, Taken};
 use crate::exec::isolation::isolation_variable;
+use crate::exec::side_lease::SideLease;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::exec::{Run, write};
 use crate::session::waiting::unless_ended;
@@ -11,7 +12,7 @@ use crate::session::{Session, Stop};
 use catalog::ShardId;
 use errors::AvailabilityError;
 use router::plan::merge::{ColumnAt, LockingRead, MergeRoute};
-use shard::{Lease, RowStream, ServerConn, Settings, ShardError};
+use shard::{RowStream, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -107,7 +108,7 @@ async fn merged(
 }
 
 /// Connections that are not the session's.
-struct Beside(Vec<(ShardId, Lease)>);
+struct Beside(Vec<(ShardId, SideLease)>);
 
 impl Beside {
     async fn of(s: &Session, shards: &[ShardId], settings: &Rc<Settings>) -> Result<Self, Stop> {
@@ -117,7 +118,7 @@ impl Beside {
             let mut lease = pool.lease(s.client.class, settings, database).await?;
             lease.note_calls(&s.branches.calls, shard.0);
             lease.conn()?.plan_session(settings, database);
-            leases.push((shard, lease));
+            leases.push((shard, SideLease(lease)));
         }
         Ok(Self(leases))
     }

@@ -104,6 +104,13 @@ impl Uses {
         }
     }
 
+    /// The same as before [`Self::leave_repeats`].
+    pub(super) fn with_repeats(&self) -> Self {
+        let mut all = self.clone();
+        all.0.iter_mut().for_each(|own| own.different = None);
+        all
+    }
+
     /// Takes out instances that get no copies; gives those that are left.
     pub(super) fn remove(
         &mut self,

@@ -7,7 +7,6 @@ use super::searches::{self, Searches};
 use super::{Gather, GatherTable, Rows};
 use crate::Refusal;
 use crate::analyze::link::Link;
-use crate::args::Args;
 use crate::plan::forward::{RouteContext, Shards};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
@@ -186,7 +185,7 @@ impl Gather {
                 let own = table.sharding().and_then(|s| s.shards().first());
                 shards.push(*own.unwrap_or(&any));
             }
-            tables.push(table.copied(shards, &cx.args));
+            tables.push(table.copied(shards, cx));
         }
         let has_rows = |t: &&Copied, s: &ShardId| t.shards.contains(s);
         let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
@@ -210,8 +209,12 @@ impl Gather {
 }
 
 impl GatherTable {
-    fn copied(&self, shards: Shards, args: &Args<'_>) -> Copied {
-        let fetches = |with_session| match &self.uses {
+    fn copied(&self, shards: Shards, cx: &RouteContext<'_>) -> Copied {
+        let args = &cx.args;
+        // Repeats are found by a second use of the table, which LOCK TABLES does not allow.
+        let locked = self.uses.as_ref().filter(|_| cx.session.locked_tables);
+        let locked = locked.map(|uses| uses.with_repeats());
+        let fetches = |with_session| match locked.as_ref().or(self.uses.as_ref()) {
             Some(uses) => uses.fetches(args, with_session),
             None => vec![TableFetch::default()],
         };
