@@ -175,6 +175,9 @@ pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
     panic!("never {count} statements with {like}");
 }
 
+const WAITING: &str =
+    "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for table%'";
+
 /// Waits until a query on a shard gives a number that passes, and gives it.
 async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool) -> u32 {
     for _ in 0..3000 {
@@ -189,8 +192,6 @@ async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool
 
 #[tokio::test]
 async fn kill_reaches_connections_beside_the_session() {
-    const WAITING: &str =
-        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for table%'";
     const KILLS: &str = "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS \
                          WHERE VARIABLE_NAME = 'COM_KILL'";
     let cluster = Cluster::start("kill_beside", 2, &[]);
@@ -216,6 +217,34 @@ async fn kill_reaches_connections_beside_the_session() {
         assert_eq!(waiting.await.unwrap().0, 1317, "{sql}");
         // Without one, the server would go on until it sees that the connection is closed.
         number_when(&mut shard, KILLS, |n| n > before).await;
+        number_when(&mut shard, WAITING, |n| n == 0).await;
+        shard.query_drop("UNLOCK TABLES").await.unwrap();
+    }
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn a_transaction_that_goes_with_a_killed_subquery_says_so() {
+    let cluster = Cluster::start("kill_subquery", 2, &[]);
+    let mut other = connect(cluster.port).await;
+    other.query_drop("CREATE DATABASE d").await.unwrap();
+    other.query_drop("USE d").await.unwrap();
+    fill(&mut other, 20).await;
+    let create = "CREATE TABLE u (id INT PRIMARY KEY) SHARD BY HASH (id)";
+    other.query_drop(create).await.unwrap();
+    let mut shard = connect(servers_of(&cluster, 2)[1].port).await;
+    let write = "INSERT INTO d.u VALUES (1), (2), (3), (4), (5), (6)";
+    for (before, code) in [(&[][..], 1317), (&["BEGIN", write], 1213)] {
+        let mut c = connect(cluster.port).await;
+        let id: Option<u64> = c.query_first("SELECT CONNECTION_ID()").await.unwrap();
+        crate::objects::run(&mut c, before).await;
+        shard.query_drop("LOCK TABLES d.t WRITE").await.unwrap();
+        let sql = "SELECT id FROM d.t WHERE v > (SELECT MIN(v) FROM d.t)";
+        let waiting = tokio::spawn(async move { error_of(&mut c, sql).await });
+        number_when(&mut shard, WAITING, |n| n > 0).await;
+        let kill = format!("KILL QUERY {}", id.unwrap());
+        other.query_drop(kill).await.unwrap();
+        assert_eq!(waiting.await.unwrap().0, code);
         number_when(&mut shard, WAITING, |n| n == 0).await;
         shard.query_drop("UNLOCK TABLES").await.unwrap();
     }

@@ -67,6 +67,8 @@ async fn check_transaction(s: &mut Session, (code, cause): (u16, String)) -> Res
         let autocommit = s.client.settings.autocommit;
         s.branches.check_after_error(shard, autocommit).await;
         if s.branches.get(shard).is_none_or(|b| !b.open) {
+            // This error says so, with the cause.
+            s.branches.rollback_all().await;
             return Err(match code {
                 1213 => TransactionError::Deadlock.into(),
                 _ => TransactionError::RolledBack { cause }.into(),

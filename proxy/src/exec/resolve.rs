@@ -39,6 +39,7 @@ pub(super) async fn run(
     let done = match text(s, route, run).await {
         Ok(Some(text)) => in_place::run(s, (&text, &route.params), run, forward).await,
         Ok(None) => None,
+        Err(stop) if is_own => Some(Err(stop)),
         Err(stop) => {
             s.check_after_error(&route.shards).await;
             Some(Err(stop))

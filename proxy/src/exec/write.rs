@@ -326,7 +326,8 @@ async fn undo(s: &mut Session, own: bool, sent: &[ShardId], err: ErrPacket) -> S
         let autocommit = s.client.settings.autocommit;
         s.branches.check_after_error(shard, autocommit).await;
         let Some(branch) = s.branches.get(shard).filter(|b| b.open) else {
-            // The whole transaction is over, which the client must not miss.
+            // The whole transaction is over, which the client must not miss. This error says so.
+            s.branches.rollback_all().await;
             if err.code == 1213 {
                 return Stop::Server(err);
             }

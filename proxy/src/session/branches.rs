@@ -497,9 +497,14 @@ impl Branches {
             Ok(conn) => conn.is_transaction_open().await,
             Err(e) => Err(e),
         };
+        let is_lost = open.is_err();
         branch.open = open.unwrap_or(false) || branch.conn().is_ok_and(|c| c.begun_under_locks());
         if !branch.open && was_open {
             self.rollback_all().await;
+            if is_lost {
+                // No server has ended it, so the error at hand does not say that it is gone.
+                self.transaction = Transaction::Aborted;
+            }
         }
     }
 
