@@ -1,12 +1,15 @@
 //! Streams of several shards that are merged: interruptible, never short, and nothing stays behind.
 
-use crate::cluster::{Cluster, connect, database, error_of, shared};
+use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
+use crate::compare::Pair;
 use crate::configured::servers_of;
 use crate::gather::wait_for_statements;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
+
+pub const REGROUPED: &str = include_str!("../compare/regrouped.sql");
 
 /// A table with rows 1 to `n` on both shards.
 async fn fill(c: &mut Conn, n: u32) {
@@ -27,6 +30,37 @@ async fn fill(c: &mut Conn, n: u32) {
 async fn plan_of(c: &mut Conn, sql: &str) -> String {
     let lines: Vec<(String, String)> = c.query(format!("EXPLAIN SHARD {sql}")).await.unwrap();
     lines[0].1.clone()
+}
+
+#[tokio::test]
+async fn what_one_server_refuses_is_not_merged() {
+    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let mut pair = Pair::between(ours.await, theirs.await, "regrouped").await;
+    pair.corpus(REGROUPED).await;
+    pair.check(200);
+}
+
+#[tokio::test]
+async fn a_shard_that_prepares_no_more_statements_still_merges() {
+    let cluster = Cluster::start("merge_unprepared", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    c.query_drop("CREATE DATABASE d").await.unwrap();
+    c.query_drop("USE d").await.unwrap();
+    fill(&mut c, 20).await;
+    let mut first = connect(cluster.shard_port).await;
+    let limit = |to: &str| format!("SET GLOBAL max_prepared_stmt_count = {to}");
+    first.query_drop(limit("0")).await.unwrap();
+    c.query_drop("SET sql_mode = 'ONLY_FULL_GROUP_BY'")
+        .await
+        .unwrap();
+    let valid = c.query_first("SELECT COUNT(*) AS n FROM t ORDER BY n");
+    assert_eq!(valid.await.unwrap(), Some(20));
+    // What could not be asked is not remembered as accepted.
+    let invalid = "SELECT COUNT(*) FROM t ORDER BY id";
+    c.query_drop(invalid).await.unwrap();
+    first.query_drop(limit("DEFAULT")).await.unwrap();
+    assert_eq!(error_of(&mut c, invalid).await.0, 1140);
+    cluster.stop();
 }
 
 #[tokio::test]
