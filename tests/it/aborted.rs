@@ -2,8 +2,11 @@
 //! meanwhile, and what is left afterwards.
 
 mod anomalies;
+mod cascades;
 mod foreign_keys;
 mod guard;
+mod handlers;
+mod settings;
 mod statements;
 
 use crate::cluster::{Cluster, connect, error_of};

@@ -429,3 +429,17 @@ async fn show_warnings_leaves_found_rows_alone() {
     let found: Option<u32> = c.query_first("SELECT FOUND_ROWS()").await.unwrap();
     assert_eq!(found, Some(3));
 }
+
+#[tokio::test]
+async fn a_snapshot_is_taken_under_the_limits_of_its_session() {
+    for (mode, limit) in in_each_mode(&["SET max_join_size = 1", "SET sql_select_limit = 0"]) {
+        let [mut a, mut b] = two_sessions(mode).await;
+        let snapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
+        run(&mut a, &[limit, snapshot]).await;
+        run(&mut b, &["UPDATE t SET v = 1"]).await;
+        for id in [1, 2] {
+            let read = a.query_first(format!("SELECT v FROM t WHERE id = {id} LIMIT 1"));
+            assert_eq!(read.await.unwrap(), Some(0), "{mode}, {limit}");
+        }
+    }
+}

@@ -10,6 +10,7 @@
 //! run next and reads the answers; [`setup`] and [`driver`] do the I/O.
 
 mod assigned;
+mod bulk;
 mod column;
 mod compensation;
 pub mod driver;
@@ -17,6 +18,7 @@ mod entry;
 pub mod finish;
 mod guard;
 mod imaged;
+mod lineage;
 mod links;
 pub mod marks;
 mod name;
@@ -28,6 +30,7 @@ pub mod setup;
 mod statements;
 mod table;
 mod triggers;
+mod walk;
 
 pub use compensation::{Compensation, Others, UndoAnswer, UndoStep, Undone};
 pub use imaged::Imaged;
@@ -41,7 +44,8 @@ pub use table::{Cascade, Surroundings, UndoTable};
 pub const SESSION: [&str; 3] = [
     "SET SESSION sql_mode = 'STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', \
      time_zone = '+00:00', foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 2, \
-     wait_timeout = 10, @shardwright_undoing = 1",
+     wait_timeout = 10, sql_big_selects = 1, sql_safe_updates = 0, \
+     sql_select_limit = 18446744073709551615, @shardwright_undoing = 1",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     // Servers want one where a DELETE names an alias.
     "USE shardwright_sys",

@@ -4,6 +4,7 @@
 use super::outcome::Outcome;
 use super::stop::{Stop, err_packet};
 use errors::{ClientError, TransactionError};
+use shard::verbs::kept::restore_guard_error;
 use wire::reply::ErrPacket;
 
 fn is(err: &ErrPacket, error: TransactionError) -> bool {
@@ -13,6 +14,7 @@ fn is(err: &ErrPacket, error: TransactionError) -> bool {
 
 /// Turns the guard's error into the one that the client gets; other errors stay as they are.
 pub(crate) fn reword(err: &mut ErrPacket) {
+    restore_guard_error(err);
     if is(err, TransactionError::RowInDoubt) {
         *err = err_packet(&TransactionError::GaveWayToUndo.into());
     }

@@ -2,6 +2,7 @@
 
 use super::Worker;
 use super::kept_tables::Ready;
+use catalog::definition::Action;
 use catalog::{Catalog, Job, JobKind, Placement, ShardId, TableName};
 use shard::ShardError;
 use std::time::Instant;
@@ -9,7 +10,7 @@ use txn::undo::driver::connect;
 use txn::undo::needed::relied_on;
 use txn::undo::setup::{Kept, keep_images, keep_images_or_give_way, row_bytes};
 
-/// How many tables get their triggers ahead of need, together with one that they share a foreign key with.
+/// How many tables get their triggers ahead of need, together with one that foreign keys tie them to.
 const RELATED_MAX: usize = 16;
 
 impl Worker {
@@ -90,6 +91,7 @@ fn is_at_rest(catalog: &Catalog, table: &TableName) -> bool {
 /// Tables that a transaction is likely to change after this one. Their images need triggers on this one,
 /// which cannot be made once it uses it. Reference tables are left out: all that refer to them would pay.
 fn related<'c>(catalog: &'c Catalog, table: &'c TableName) -> impl Iterator<Item = &'c TableName> {
+    let going = going_with(catalog, table);
     let refers = |child: &TableName, parent: &TableName| {
         let child = catalog.tables.get(child);
         child.is_some_and(|c| c.definition.foreign_keys.iter().any(|k| k.table == *parent))
@@ -97,8 +99,29 @@ fn related<'c>(catalog: &'c Catalog, table: &'c TableName) -> impl Iterator<Item
     let all = catalog.tables.values();
     let names = all.filter(|t| !matches!(t.placement, Placement::Reference));
     let names = names.map(|t| &t.name).filter(move |name| *name != table);
-    let related = names.filter(move |name| refers(name, table) || refers(table, name));
+    let is_near = move |name: &&TableName| refers(name, table) || refers(table, name);
+    let is_far = move |name: &&TableName| going.iter().any(|parent| refers(name, parent));
+    let far = names
+        .clone()
+        .filter(move |name| !is_near(name) && is_far(name));
+    let related = names.filter(is_near).chain(far);
     related
         .filter(|name| is_at_rest(catalog, name))
         .take(RELATED_MAX)
+}
+
+/// Tables whose rows are deleted with those of this one, the nearest first.
+fn going_with<'c>(catalog: &'c Catalog, table: &'c TableName) -> Vec<&'c TableName> {
+    let (mut found, mut next) = (vec![table], 0);
+    while let Some(parent) = found.get(next).copied().filter(|_| next < RELATED_MAX) {
+        for child in catalog.tables.values() {
+            let mut keys = child.definition.foreign_keys.iter();
+            let goes = keys.any(|k| k.table == *parent && k.on_delete == Action::Cascade);
+            if goes && !found.contains(&&child.name) {
+                found.push(&child.name);
+            }
+        }
+        next += 1;
+    }
+    found.split_off(1)
 }

@@ -43,7 +43,10 @@ impl ServerConn {
         self.plan(Section::Transaction, &start, Effect::Branch(xid.clone()));
         if begin.snapshot {
             // The first plain SELECT makes it; DO and SET would lock what they read.
-            let read = "SELECT COUNT(*) FROM shardwright_sys.snapshot INTO @shardwright_snapshot";
+            // The session's max_join_size and sql_select_limit must not keep it from reading.
+            let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
+                        SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
+                        LIMIT 1 INTO @shardwright_snapshot";
             self.plan_as_committer(Section::Transaction, read);
         }
         for name in savepoints {

@@ -11,45 +11,53 @@ use mysql_async::prelude::Queryable;
 use tokio::sync::{Mutex, MutexGuard};
 
 /// A transaction whose home is the first shard.
-const AT_HOME: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
+pub(super) const AT_HOME: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
 
-/// Two sessions, and one past the proxy to the second shard. There parents 1 and 2 have a child each, in
-/// `kept` and in `goes`. `notes` has no primary key, and so no images.
+/// Two sessions, and one past the proxy to the second shard.
 ///
 /// One test at a time has them: a server makes the triggers of one table after the other, and who waits for
 /// that too long gets 1213.
-async fn family() -> ([Conn; 3], MutexGuard<'static, ()>) {
+pub(super) type Family = ([Conn; 3], MutexGuard<'static, ()>);
+
+/// Makes tables on the second shard, and fills them.
+pub(super) async fn family_of(tables: &[&str], rows: &[&str]) -> Family {
     static ALONE: Mutex<()> = Mutex::const_new(());
     let alone = ALONE.lock().await;
     let [mut a, b] = two_sessions("compensating").await;
-    for table in [
+    for table in tables {
+        let create = format!("CREATE TABLE {table} SHARD BY SINGLE ON s2");
+        run(&mut a, &[&create]).await;
+    }
+    run(&mut a, rows).await;
+    let second = behind(&mut a, 1).await;
+    ([a, b, second], alone)
+}
+
+/// Parents 1 and 2 have a child each, in `kept` and in `goes`. `notes` has no primary key, and so no images.
+async fn family() -> Family {
+    let tables = [
         "parent (id INT PRIMARY KEY, name VARCHAR(9) UNIQUE, v INT)",
         "kept (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id))",
         "goes (id INT PRIMARY KEY, p INT, v INT, \
          FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
         "notes (name CHAR(20), FOREIGN KEY (name) REFERENCES parent (name))",
         "tree (id INT UNSIGNED PRIMARY KEY, up INT ZEROFILL, FOREIGN KEY (up) REFERENCES tree (id))",
-    ] {
-        run(
-            &mut a,
-            &[&format!("CREATE TABLE {table} SHARD BY SINGLE ON s2")],
-        )
-        .await;
-    }
+    ];
     let rows = [
         "INSERT INTO parent (id) VALUES (1), (2), (3)",
         "INSERT INTO kept VALUES (1, 1)",
         "INSERT INTO goes VALUES (1, 2, 0)",
         "INSERT INTO tree VALUES (1, NULL), (2, 1)",
     ];
-    run(&mut a, &rows).await;
-    let second = behind(&mut a, 1).await;
-    ([a, b, second], alone)
+    family_of(&tables, &rows).await
+}
+
+async fn stops(cases: &[(&str, &str)]) {
+    stops_in(family().await, cases).await;
 }
 
 /// Each change is in doubt while its write is stopped, and is undone completely.
-async fn stops(cases: &[(&str, &str)]) {
-    let ([mut a, mut b, mut second], _alone) = family().await;
+pub(super) async fn stops_in(([mut a, mut b, mut second], _alone): Family, cases: &[(&str, &str)]) {
     let before = contents(&mut second).await;
     for (change, write) in cases {
         // The guard tables are made now: a snapshot that is older cannot use them.

@@ -22,6 +22,14 @@ const POSTS: u16 = 1_024;
 /// Characters of a value that count for its mark. Longer ones that begin alike share one.
 const CHARS_MAX: u32 = 3_072;
 
+/// The head of statements on marks under innodb_snapshot_isolation: marks change after a writer's snapshot
+/// although its row does not, which must be no error (1020).
+pub(super) const NOT_ISOLATED: &str = "SET STATEMENT innodb_snapshot_isolation = OFF FOR ";
+/// No lock can have a name of this length.
+const NO_NAME_CHARS: u32 = 1_000;
+/// Triggers of earlier versions do not have it.
+pub(super) const KILL: &str = "KILL QUERY";
+
 /// A key whose values get marks: its columns, and how much of each is in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct GuardedKey(Vec<(Column, u32)>);
@@ -118,6 +126,7 @@ impl UndoTable {
 
     /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
     /// read would see an old snapshot, and one that locks would lock a gap. `head` precedes each statement.
+    /// Without LIMIT, the session's sql_select_limit would count.
     ///
     /// Under LOCK TABLES MariaDB may refuse to write a table that several triggers name (1442). Then the read
     /// does: nobody else is in the table, and no such transaction can be undone.
@@ -129,7 +138,7 @@ impl UndoTable {
              DECLARE EXIT HANDLER FOR 1062, 1442 BEGIN \
              DECLARE holder BINARY(16); DECLARE waited_ms INT DEFAULT 0; \
              DECLARE EXIT HANDLER FOR NOT FOUND, 1442 BEGIN END; \
-             {head}SELECT gid INTO holder FROM {guard} WHERE mark = this LOCK IN SHARE MODE; \
+             {head}SELECT gid INTO holder FROM {guard} WHERE mark = this LIMIT 1 LOCK IN SHARE MODE; \
              IF NOT (holder <=> {GID}) THEN {wait}\
              IF {GID} IS NULL THEN {head}DELETE FROM {guard} WHERE mark = this; \
              ELSE {head}UPDATE {guard} SET gid = {GID} WHERE mark = this; END IF; END IF; END; \
@@ -144,9 +153,8 @@ pub(super) fn unless_undoing(
     with: impl Fn(&str) -> String,
     has_snapshot_isolation: bool,
 ) -> String {
-    // Marks change after a writer's snapshot although its row does not, which must be no error (1020).
     let isolated = has_snapshot_isolation.then(|| {
-        let all = with("SET STATEMENT innodb_snapshot_isolation = OFF FOR ");
+        let all = with(NOT_ISOLATED);
         format!("{UNDOING} IS NULL AND @@innodb_snapshot_isolation THEN {all}ELSEIF ")
     });
     let (isolated, all) = (isolated.unwrap_or_default(), with(""));
@@ -154,6 +162,10 @@ pub(super) fn unless_undoing(
 }
 
 /// Waits until the transaction in the variable `holder` stays, or fails. It counts in `waited_ms`.
+///
+/// A handler in a function or trigger could swallow a SIGNAL, and the write would stay. So for clients of the
+/// proxies, whose connections track their state, and for events the statement kills itself, with the error
+/// that [`shard::verbs::kept::restore_guard_error`] knows (decision 41).
 pub(super) fn wait_for_word() -> String {
     let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
     let error = ClientError::from(TransactionError::RowInDoubt);
@@ -161,6 +173,8 @@ pub(super) fn wait_for_word() -> String {
     format!(
         "WHILE IS_FREE_LOCK({stays}) DO \
          IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
+         IF @@session_track_state_change OR USER() LIKE 'event_scheduler@%' THEN \
+         {KILL} CONNECTION_ID() + 0 * COALESCE(IS_FREE_LOCK(RPAD({text}, {NO_NAME_CHARS}, ' ')), 0); END IF; \
          SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
          SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; ",
         code.sqlstate, code.number

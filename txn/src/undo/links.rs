@@ -16,9 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What the mark of a new parent ends with. Those who search for it have their fences on either side.
 pub(super) const NEW_PARENT: &str = "x'0200000000000000'";
-/// A column, a right or the guard table is gone: a table has changed while the trigger was made, or somebody
-/// has dropped the images. Writes go on, and the next transaction beside its home fixes it.
-const OUTDATED: &str = "1054, 1142, 1146";
+/// A column, a collation, a right, an index or the guard table is gone: a table has changed since the trigger
+/// was made, or somebody has dropped the images. Writes go on, and the next transaction beside its home fixes
+/// it.
+pub(super) const OUTDATED: &str = "1054, 1142, 1143, 1146, 1176, 1267";
 /// An alias for reads. Under a name by which a trigger also writes a table, all its locks are exclusive.
 const SHARED: &str = "shared";
 
@@ -61,6 +62,11 @@ impl Link {
         })
     }
 
+    /// What the marks begin with that changed children leave for the parent in `row`.
+    pub(super) fn held(&self, row: &str) -> String {
+        self.start("child", &self.referred, row)
+    }
+
     /// What marks of a kind begin with, for the value that `key` has in `row`; NULL if a part is.
     fn start(&self, kind: &str, key: &GuardedKey, row: &str) -> String {
         let mark = key.mark(format_args!("{kind} {}", self.number), row);
@@ -71,7 +77,7 @@ impl Link {
 /// What a trigger does, on which table and at which event.
 type Step<'l> = (&'l TableName, &'static str, String);
 
-fn if_changed(key: &GuardedKey, then: &str) -> String {
+pub(super) fn if_changed(key: &GuardedKey, then: &str) -> String {
     format!("IF NOT ({}) THEN {then}END IF; ", key.stays())
 }
 
@@ -101,20 +107,24 @@ impl UndoTable {
                 let steps = bodies(head).remove(&(on, event));
                 steps.into_iter().flatten().collect()
             };
-            let text = format!(
-                "AFTER {event} ON {} FOR EACH ROW BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {}END",
-                quote_qualified(&on.database, &on.table),
-                unless_undoing(with, has_snapshot_isolation)
-            );
-            let name = name::link_trigger(&self.table, &text);
-            let quoted = quote_qualified(&on.database, &name);
-            LinkTrigger {
-                on: on.clone(),
-                create: format!("CREATE DEFINER={DEFINER} TRIGGER {quoted} {text}"),
-                name,
-            }
+            let body = unless_undoing(with, has_snapshot_isolation);
+            self.link_trigger(&format!("AFTER {event}"), on, &body)
         };
         bodies("").into_keys().map(trigger).collect()
+    }
+
+    pub(super) fn link_trigger(&self, when: &str, on: &TableName, body: &str) -> LinkTrigger {
+        let text = format!(
+            "{when} ON {} FOR EACH ROW BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {body}END",
+            quote_qualified(&on.database, &on.table),
+        );
+        let name = name::link_trigger(&self.table, &text);
+        let quoted = quote_qualified(&on.database, &name);
+        LinkTrigger {
+            on: on.clone(),
+            create: format!("CREATE DEFINER={DEFINER} TRIGGER {quoted} {text}"),
+            name,
+        }
     }
 
     /// An undo takes new parents away, so these get no children of others.
@@ -136,7 +146,7 @@ impl UndoTable {
     fn as_child<'l>(&self, link: &'l Link, head: &str) -> Vec<Step<'l>> {
         let [old, new] =
             ["OLD", "NEW"].map(|row| self.hold(&link.start("child", &link.columns, row), head));
-        let wait = self.wait_for_children(&link.start("child", &link.referred, "OLD"), head);
+        let wait = self.wait_for_children(&link.held("OLD"), head);
         let updated = match link.cascades {
             true => format!("{old}{}", if_changed(&link.columns, &new)),
             false => if_changed(&link.columns, &old),
@@ -172,20 +182,22 @@ impl UndoTable {
         });
         let read = format!(
             "SET this = CONCAT(value, {NEW_PARENT}); \
-             {head}SELECT gid INTO holder FROM {guard} AS {SHARED} WHERE mark = this LOCK IN SHARE MODE; \
+             {head}SELECT gid INTO holder FROM {guard} AS {SHARED} WHERE mark = this \
+             LIMIT 1 LOCK IN SHARE MODE; \
              IF holder IS NOT NULL AND NOT (holder <=> {GID}) THEN {wait}END IF; "
         );
         self.between_fences(start, [&below, &above], &read, head)
     }
 
     /// Waits for all transactions that have left a mark for a parent. The writer has that row to itself.
-    fn wait_for_children(&self, start: &str, head: &str) -> String {
+    pub(super) fn wait_for_children(&self, start: &str, head: &str) -> String {
         let (guard, wait) = (self.guard_name(), wait_for_word());
         let [below, above] = ["00", "ff"].map(|b| format!("CONCAT(value, REPEAT(x'{b}', 8))"));
         // One at a time: a read of them all would go on to the row behind the fence, and lock it.
         let read = format!(
             "SET this = below; REPEAT SET holder = NULL; \
-             {head}SELECT mark, gid INTO this, holder FROM {guard} AS {SHARED} FORCE INDEX (PRIMARY) \
+             {head}SET STATEMENT sql_big_selects = 1 FOR \
+             SELECT mark, gid INTO this, holder FROM {guard} AS {SHARED} FORCE INDEX (PRIMARY) \
              WHERE mark > this AND mark <= above ORDER BY mark LIMIT 1 LOCK IN SHARE MODE; \
              IF holder IS NOT NULL AND NOT (holder <=> {GID}) THEN {wait}END IF; \
              UNTIL holder IS NULL END REPEAT; "

@@ -1,5 +1,6 @@
 //! Why a table cannot be undone.
 
+use catalog::TableName;
 use std::fmt::{Display, Formatter, Result};
 
 /// What keeps a table from being written on a shard that is not the transaction's home.
@@ -13,6 +14,8 @@ pub enum NotUndoable {
     Column(&'static str),
     /// A trigger of the table does more than assign columns, and would do so again when rows are put back.
     Trigger(String),
+    /// Cascades from this table come to it on more ways than a trigger can follow.
+    Cascades(TableName),
 }
 
 impl Display for NotUndoable {
@@ -25,6 +28,10 @@ impl Display for NotUndoable {
             NotUndoable::Column(name) => {
                 write!(f, "undo has another use for the name of its column {name}")
             }
+            NotUndoable::Cascades(from) => write!(
+                f,
+                "foreign keys cascade to it from {from} on more ways than the write guard can follow"
+            ),
             NotUndoable::Trigger(name) => {
                 write!(
                     f,

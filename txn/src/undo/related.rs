@@ -1,10 +1,13 @@
-//! Makes and drops the triggers for foreign keys ([`super::links`]) on a shard, under the lock of
-//! [`super::setup`].
+//! Makes and drops the triggers for foreign keys ([`super::links`], [`super::walk`]) on a shard, under the
+//! lock of [`super::setup`].
 
+use super::lineage::Lineage;
 use super::links::{Link, LinkTrigger};
 use super::name::{self, DEFINER};
+use super::obstacle::NotUndoable;
 use super::table::UndoTable;
 use catalog::TableName;
+use catalog::definition::TableDefinition;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_qualified, quote_string};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,15 +18,36 @@ const NO_GRANT: [u16; 6] = [1133, 1141, 1146, 1147, 1269, 3162];
 /// True for a table that may get triggers because of another: it is known, and not about to change.
 pub type IsAtRest<'a> = &'a dyn Fn(&TableName) -> bool;
 
-/// Brings the triggers for a table's foreign keys, and for those that refer to it, up to date.
-pub(super) async fn make(
+/// The triggers for a table's foreign keys, for those that refer to it, and for cascades to its parents.
+pub(super) async fn wanted(
     conn: &mut ServerConn,
     undo: &UndoTable,
     has_snapshot_isolation: bool,
+) -> Result<Result<Vec<LinkTrigger>, NotUndoable>, ShardError> {
+    let table = undo.table();
+    let neighbours = neighbours(conn, table).await?;
+    let mut wanted = undo.link_triggers(&links(table, &neighbours), has_snapshot_isolation);
+    let is_child = |d: &TableDefinition| d.foreign_keys.iter().any(|key| key.table == *table);
+    let children = neighbours
+        .iter()
+        .filter(|(t, d)| *t != table && is_child(d));
+    let inserted = children.map(|(child, _)| child).chain([table]);
+    wanted.extend(inserted.map(|on| undo.no_bulk_trigger(on)));
+    let lineage = lineage(conn, table, neighbours).await?;
+    let walks = undo.walk_triggers(&lineage, has_snapshot_isolation);
+    Ok(walks.map(|walks| {
+        wanted.extend(walks);
+        wanted
+    }))
+}
+
+/// Brings them up to date.
+pub(super) async fn make(
+    conn: &mut ServerConn,
+    undo: &UndoTable,
+    wanted: Vec<LinkTrigger>,
     is_at_rest: IsAtRest<'_>,
 ) -> Result<(), ShardError> {
-    let links = links(conn, undo.table()).await?;
-    let wanted = undo.link_triggers(&links, has_snapshot_isolation);
     let may_change = |on: &TableName| on == undo.table() || is_at_rest(on);
     let mut there = because_of(conn, undo.table()).await?;
     for LinkTrigger { on, name, create } in wanted {
@@ -78,8 +102,10 @@ pub(super) async fn revoke_on(conn: &mut ServerConn, table: &TableName) -> Resul
     }
 }
 
-/// The foreign keys of a table, and those that refer to it.
-async fn links(conn: &mut ServerConn, table: &TableName) -> Result<Vec<Link>, ShardError> {
+type Definitions = BTreeMap<TableName, TableDefinition>;
+
+/// A table with its parents and children; none if it has neither.
+async fn neighbours(conn: &mut ServerConn, table: &TableName) -> Result<Definitions, ShardError> {
     let all = schema::read::references(conn).await?.into_iter();
     let concerned = all.filter(|r| r.of == *table || r.to == *table);
     let names: BTreeSet<TableName> = concerned.flat_map(|r| [r.of, r.to]).collect();
@@ -89,13 +115,76 @@ async fn links(conn: &mut ServerConn, table: &TableName) -> Result<Vec<Link>, Sh
             definitions.insert(name, info.definition);
         }
     }
+    Ok(definitions)
+}
+
+/// The foreign keys of a table, and those that refer to it.
+fn links(table: &TableName, definitions: &Definitions) -> Vec<Link> {
     let mut links = Vec::new();
-    for child in &definitions {
+    for child in definitions {
         let keys = child.1.foreign_keys.iter();
         let keys = keys.filter(|key| child.0 == table || key.table == *table);
         links.extend(keys.filter_map(|key| Link::of(child, key, definitions.get(&key.table)?)));
     }
-    Ok(links)
+    links
+}
+
+async fn lineage(
+    conn: &mut ServerConn,
+    table: &TableName,
+    mut known: Definitions,
+) -> Result<Lineage, ShardError> {
+    let mut lineage = Lineage {
+        table: table.clone(),
+        definitions: BTreeMap::new(),
+        indexes: BTreeMap::new(),
+    };
+    let mut due = Vec::from_iter(known.contains_key(table).then(|| table.clone()));
+    while let Some(name) = due.pop() {
+        if lineage.definitions.contains_key(&name) {
+            continue;
+        }
+        let definition = match known.remove(&name) {
+            Some(definition) => definition,
+            None => match schema::read::table(conn, &name).await? {
+                Some(info) => info.definition,
+                None => continue,
+            },
+        };
+        let keys = definition.foreign_keys.iter();
+        let keys = keys.filter(|key| name == *table || key.changes_rows());
+        due.extend(keys.map(|key| key.table.clone()));
+        lineage.definitions.insert(name, definition);
+    }
+    if lineage.has_cascades() {
+        for name in lineage.definitions.keys() {
+            let indexes = indexes(conn, name).await?;
+            lineage.indexes.insert(name.clone(), indexes);
+        }
+    }
+    Ok(lineage)
+}
+
+/// The indexes by which whole values of a table can be looked up, with their columns.
+async fn indexes(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<BTreeMap<String, Vec<String>>, ShardError> {
+    let sql = format!(
+        "SELECT INDEX_NAME, IF(SUB_PART IS NULL, COLUMN_NAME, '') FROM information_schema.STATISTICS \
+         WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} AND INDEX_TYPE = 'BTREE' AND IGNORED = 'NO' \
+         ORDER BY INDEX_NAME, SEQ_IN_INDEX",
+        quote_string(&table.database, false),
+        quote_string(&table.table, false)
+    );
+    let answer = conn.run(&sql).await?;
+    let mut indexes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for row in answer.text_rows().map_err(|e| conn.broken(e))? {
+        if let Ok([index, column]) = <[String; 2]>::try_from(row) {
+            indexes.entry(index).or_default().push(column);
+        }
+    }
+    Ok(indexes)
 }
 
 /// Triggers, each with its table.

@@ -2,6 +2,7 @@
 //! begun by several proxies at once.
 
 use super::assigned::AROUND;
+use super::guard::KILL;
 use super::name::{PROVISIONAL, SCHEMA, guard_table, of_table, revoke_beside, trigger, undo_table};
 use super::{Cascade, IsAtRest, NotUndoable, Surroundings, UndoTable, needed, related};
 use catalog::TableName;
@@ -103,11 +104,15 @@ async fn make(
     let there = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
     let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'").await?;
     let wanted = undo.triggers(!isolation.is_empty());
+    let for_keys = match related::wanted(conn, &undo, !isolation.is_empty()).await? {
+        Ok(triggers) => triggers,
+        Err(why) => return Ok(Kept::Never(why)),
+    };
     let fits = comment(conn, table).await? == Some(undo.comment());
-    // An earlier version made triggers without a guard.
+    // An earlier version made triggers without a guard, or with one that could be passed.
     let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
     if fits && wanted.iter().all(|(name, _)| is_current(name)) {
-        related::make(conn, &undo, !isolation.is_empty(), is_at_rest).await?;
+        related::make(conn, &undo, for_keys, is_at_rest).await?;
         return Ok(Kept::Ready);
     }
     if statement_based(conn).await? {
@@ -135,7 +140,7 @@ async fn make(
         }
         conn.run(&sql).await?;
     }
-    related::make(conn, &undo, !isolation.is_empty(), is_at_rest).await?;
+    related::make(conn, &undo, for_keys, is_at_rest).await?;
     Ok(Kept::Ready)
 }
 
@@ -255,10 +260,9 @@ async fn triggers(
         .map(|kind| format!("'{}'", trigger(table, kind)));
     let names: Vec<String> = names.collect();
     let sql = format!(
-        "SELECT TRIGGER_NAME, ACTION_TIMING = 'BEFORE' OR LOCATE('{}', ACTION_STATEMENT) > 0 \
+        "SELECT TRIGGER_NAME, ACTION_TIMING = 'BEFORE' OR LOCATE('{KILL}', ACTION_STATEMENT) > 0 \
          FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({})",
-        guard_table(&undo_table(table)),
         quote_string(&table.database, false),
         quote_string(&table.table, false),
         names.join(", ")

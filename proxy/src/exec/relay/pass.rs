@@ -168,7 +168,7 @@ fn pass_control(
 /// Keeps how a statement ended of which the client is told later.
 fn keep_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
     match control {
-        Control::Err => end.err = Some(ErrPacket::decode(payload)?),
+        Control::Err => guarded::reword(end.err.insert(ErrPacket::decode(payload)?)),
         Control::Ok => end.ok = Some(OkPacket::decode(payload, true)?),
         _ => {}
     }

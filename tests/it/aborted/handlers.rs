@@ -1,0 +1,45 @@
+//! No handler of stored code gets a write past the write guard.
+
+use super::foreign_keys::{AT_HOME, family_of};
+use super::refused_commit;
+use crate::cluster::error_of;
+use crate::objects::run;
+use crate::undo::twins::contents;
+use mysql_async::prelude::Queryable;
+
+#[tokio::test]
+async fn stored_code_cannot_swallow_the_error_of_the_guard() {
+    let ([mut a, mut b, mut second], _alone) = family_of(&[], &[]).await;
+    let db: String = a.query_first("SELECT DATABASE()").await.unwrap().unwrap();
+    let swallow = |what| {
+        format!("DECLARE CONTINUE HANDLER FOR {what} BEGIN END; UPDATE g SET v = 7 WHERE id = 1;")
+    };
+    let [all, one] = ["SQLEXCEPTION", "1205"].map(swallow);
+    let code = [
+        &*format!("CREATE DATABASE {db}_2 DEFAULT SHARD s2"),
+        &format!("USE {db}_2"),
+        "CREATE TABLE g (id INT PRIMARY KEY, v INT)",
+        "CREATE TABLE fires (id INT PRIMARY KEY)",
+        "INSERT INTO g VALUES (1, 0)",
+        &format!("CREATE FUNCTION f () RETURNS INT DETERMINISTIC BEGIN {all} RETURN 1; END"),
+        &format!("CREATE PROCEDURE p () BEGIN {all} END"),
+        &format!("CREATE TRIGGER tr AFTER INSERT ON fires FOR EACH ROW BEGIN {one} END"),
+    ];
+    run(&mut b, &code).await;
+    run(&mut second, &[code[1]]).await;
+    let before = contents(&mut second).await;
+    let change = format!("UPDATE {db}_2.g SET v = 5");
+    for write in ["SELECT f()", "INSERT INTO fires VALUES (1)", "CALL p()"] {
+        run(&mut a, &[&AT_HOME[..], &[&change]].concat()).await;
+        let (error, _) = refused_commit(&mut a, async {
+            run(&mut b, &["BEGIN"]).await;
+            let (code, text) = error_of(&mut b, write).await;
+            assert!(code == 1213 && text.contains("in doubt"), "{write}: {text}");
+            let said: Vec<(String, u16, String)> = b.query("SHOW WARNINGS").await.unwrap();
+            assert_eq!(said, [("Error".to_string(), code, text)]);
+        })
+        .await;
+        assert_eq!(error.0, 1213, "{write}: {error:?}");
+        assert_eq!(contents(&mut second).await, before, "{write}");
+    }
+}

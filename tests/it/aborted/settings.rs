@@ -1,0 +1,140 @@
+//! No setting of a session gets it past the write guard, or makes the proxies' own statements fail.
+
+use super::cascades::shop;
+use super::foreign_keys::{AT_HOME, family_of};
+use super::refused_commit;
+use crate::cluster::error_of;
+use crate::objects::run;
+use crate::undo::twins::contents;
+use mysql_async::prelude::Queryable;
+
+const STRICTEST: &str = "SET max_join_size = 1, sql_select_limit = 0, sql_safe_updates = 1, \
+    max_error_count = 0, sql_buffer_result = 1, max_sort_length = 64";
+
+#[tokio::test]
+async fn no_limit_of_a_session_gets_it_past_the_guard() {
+    let ([mut a, mut b, mut second], _alone) = shop().await;
+    let changes = [
+        "UPDATE options SET v = 1 WHERE id = 1",
+        "INSERT INTO items VALUES (7, 2, NULL, 0)",
+    ];
+    let before = contents(&mut second).await;
+    run(&mut a, &[&AT_HOME[..], &changes].concat()).await;
+    run(&mut b, &[STRICTEST]).await;
+    let (error, _) = refused_commit(&mut a, async {
+        for write in [
+            "UPDATE options SET v = 2 WHERE id = 1",
+            "INSERT INTO options VALUES (7, 7, 0)",
+            "DELETE FROM orders WHERE id = 1",
+        ] {
+            let (code, text) = error_of(&mut b, write).await;
+            assert!(code == 1213 && text.contains("in doubt"), "{write}: {text}");
+        }
+    })
+    .await;
+    assert_eq!(error.0, 1213, "{error:?}");
+    assert_eq!(contents(&mut second).await, before);
+}
+
+#[tokio::test]
+async fn writes_work_under_the_limits_of_their_session() {
+    let ([mut a, mut b, _], _alone) = shop().await;
+    let writes = [
+        "INSERT INTO items VALUES (7, 1, 'c7', 0)",
+        "INSERT INTO options VALUES (7, 7, 0), (8, 7, 0)",
+        "UPDATE options SET v = 1 WHERE id = 7",
+        "UPDATE options SET i = 1 WHERE id = 7",
+        "DELETE FROM options WHERE id = 8",
+        "COMMIT",
+        "DELETE FROM items WHERE id = 7",
+    ];
+    for sql in [&[STRICTEST], &AT_HOME[..], &writes].concat() {
+        run(&mut a, &[sql]).await;
+        assert_eq!(a.get_warnings(), 0, "{sql}");
+    }
+    let sessions: Vec<mysql_async::Row> = b.query("SHOW PROXY SESSIONS").await.unwrap();
+    let is_a = |s: &&mysql_async::Row| s.get("Id") == Some(a.id());
+    let pinned = sessions.iter().find(is_a).unwrap().get("Pinned");
+    assert_eq!(pinned, Some(String::new()));
+    run(&mut a, &["DELETE FROM customers WHERE id = 1"]).await;
+    let setting = a.query_first("SELECT @@sql_big_selects LIMIT 1").await;
+    assert_eq!(setting.unwrap(), Some(0));
+    let left: Vec<u32> = b.query("SELECT id FROM options").await.unwrap();
+    assert_eq!(left, [2]);
+}
+
+/// So dumps are restored. A server then fills empty tables in bulk, and takes all of that back at any error.
+#[tokio::test]
+async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
+    let tables = [
+        "parent (id INT PRIMARY KEY)",
+        "child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
+        "filled (id INT PRIMARY KEY, v INT)",
+        "bare (id INT PRIMARY KEY)",
+    ];
+    let ([mut a, mut b, _], _alone) =
+        family_of(&tables, &["INSERT INTO filled VALUES (1, 0)"]).await;
+    let unchecked = ["SET unique_checks = 0, foreign_key_checks = 0"];
+    let children = ["INSERT INTO child VALUES (1, 1), (2, 1), (3, 1)", "COMMIT"];
+    run(&mut a, &[&unchecked[..], &AT_HOME, &children].concat()).await;
+    let ids: Vec<u32> = b.query("SELECT id FROM child ORDER BY id").await.unwrap();
+    assert_eq!(ids, [1, 2, 3]);
+
+    // Its undo table is empty.
+    run(
+        &mut a,
+        &[&AT_HOME[..], &["UPDATE filled SET v = 1 WHERE id = 1"]].concat(),
+    )
+    .await;
+    let mut second = super::behind(&mut b, 1).await;
+    let other = [
+        "SET innodb_lock_wait_timeout = 0, @shardwright_gid = X'0000000000ff00000001000000000009'",
+        "BEGIN",
+        "INSERT INTO filled VALUES (7, 0)",
+        "ROLLBACK",
+    ];
+    run(&mut second, &other).await;
+    let twice = "INSERT INTO bare VALUES (1), (2), (1)";
+    assert_eq!(error_of(&mut a, twice).await.0, 1062);
+    run(&mut a, &["COMMIT", "BEGIN"]).await;
+    // The same on a transaction's first shard.
+    let twice = "INSERT INTO parent VALUES (1), (2), (1)";
+    assert_eq!(error_of(&mut a, twice).await.0, 1062);
+    run(&mut a, &["COMMIT"]).await;
+    let left = "SELECT (SELECT COUNT(*) FROM bare), (SELECT COUNT(*) FROM parent), v, @@unique_checks FROM filled";
+    assert_eq!(a.query_first(left).await.unwrap(), Some((0, 0, 1, 0)));
+}
+
+#[tokio::test]
+async fn rows_are_deleted_under_sql_mode_oracle() {
+    let ([mut a, mut b, _], _alone) = shop().await;
+    let steps = [
+        "SET sql_mode = ORACLE",
+        "START TRANSACTION",
+        AT_HOME[1],
+        "DELETE FROM options WHERE id = 1",
+        "DELETE FROM t WHERE id = 2",
+        "COMMIT",
+        "DELETE FROM customers WHERE id = 2",
+    ];
+    run(&mut a, &steps).await;
+    for m in ["xa", "compensating"] {
+        for q in [
+            "DELETE FROM t WHERE v > 5",
+            "UPDATE t SET v = 1 WHERE v > 5",
+            "DELETE FROM t WHERE id IN (1, 2)",
+            "DELETE FROM t",
+        ] {
+            a.query_drop(format!("SET shardwright_transaction_mode = {m}"))
+                .await
+                .unwrap();
+            std::io::Write::write_all(
+                &mut std::io::stderr(),
+                format!("PROBE {m} {q} {:?}\n", a.query_drop(q).await).as_bytes(),
+            )
+            .unwrap();
+        }
+    }
+    let left = b.query_first("SELECT COUNT(*) FROM options").await;
+    assert_eq!(left.unwrap(), Some(0));
+}
