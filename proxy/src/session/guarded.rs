@@ -1,7 +1,7 @@
 //! A statement that the write guard has stopped (`txn::undo`). Its server has taken back the statement alone,
 //! and keeps the lock of the row, which the undo needs: so the whole transaction gives way.
 
-use super::outcome::Outcome;
+use super::outcome::{Conditions, Outcome};
 use super::stop::{Stop, err_packet};
 use errors::{ClientError, TransactionError};
 use shard::verbs::kept::restore_guard_error;
@@ -23,10 +23,17 @@ pub(crate) fn reword(err: &mut ErrPacket) {
 /// True if the guard has ended the statement. An error that the client has not got yet is reworded.
 pub(super) fn has_stopped(done: &mut Result<Outcome, Stop>) -> bool {
     match done {
-        Ok(outcome) => outcome.error.as_deref().is_some_and(|err| {
-            // A shared connection passes it as it is, and has no transaction.
-            is(err, TransactionError::GaveWayToUndo) || is(err, TransactionError::RowInDoubt)
-        }),
+        Ok(outcome) => {
+            let has_stopped = outcome.error.as_deref().is_some_and(|err| {
+                // A shared connection passes it as it is, and has no transaction.
+                is(err, TransactionError::GaveWayToUndo) || is(err, TransactionError::RowInDoubt)
+            });
+            if has_stopped {
+                // The shard's own are about how the guard did it.
+                outcome.conditions = Conditions::Cleared;
+            }
+            has_stopped
+        }
         Err(Stop::Server(err)) => {
             reword(err);
             is(err, TransactionError::GaveWayToUndo)

@@ -11,6 +11,9 @@ use wire::framer::{Control, Expect, Framer, Step};
 use wire::packet::{HEADER_LEN, split_packet};
 use wire::reply::{ErrPacket, OkPacket};
 
+/// ER_TOO_BIG_SELECT.
+const TOO_BIG_SELECT: u16 = 1104;
+
 /// Bytes of an answer that the proxy reads for itself.
 const OWN_ANSWER_BYTES_MAX: usize = 16 << 20;
 
@@ -128,7 +131,17 @@ impl ServerConn {
     /// Runs a statement of the proxy's own, which takes no time where the server is well.
     pub(crate) async fn run_own(&mut self, text: &str) -> Result<ServerAnswer, ShardError> {
         let limit = self.timeouts.own();
-        self.run_within(text, limit).await
+        match self.run_within(text, limit).await {
+            // The session's max_join_size is not meant for what the proxy asks.
+            Err(ShardError::Server { err, .. }) if err.code == TOO_BIG_SELECT => {
+                let text = format!("/*M! SET STATEMENT sql_big_selects = 1 FOR */ {text}");
+                let state_changed = self.state_changed;
+                let answer = Box::pin(self.run_within(&text, limit)).await;
+                self.state_changed = state_changed;
+                answer
+            }
+            answer => answer,
+        }
     }
 
     /// The same with another limit.

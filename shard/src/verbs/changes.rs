@@ -9,11 +9,12 @@ const NOTHING: &str = "SET @`shardwright_nothing` = NULL";
 /// Counts statements that leave something besides variables, wherever they ran.
 const OBJECTS_MADE: &str = "SELECT SUM(VARIABLE_VALUE) FROM information_schema.SESSION_STATUS \
      WHERE VARIABLE_NAME IN ('COM_CREATE_TEMPORARY_TABLE', 'COM_PREPARE_SQL', 'COM_HA_OPEN', \
-     'COM_SET_ROLE', 'COM_CHANGE_DB')";
+     'COM_SET_ROLE', 'COM_CHANGE_DB') LIMIT 1";
 
 /// Counts statements whose effect a server may not report.
 const MAY_BE_UNTOLD: &str = "SELECT SUM(VARIABLE_VALUE) FROM information_schema.SESSION_STATUS \
-     WHERE VARIABLE_NAME IN ('COM_CREATE_TEMPORARY_TABLE', 'COM_EXECUTE_IMMEDIATE', 'COM_EXECUTE_SQL')";
+     WHERE VARIABLE_NAME IN ('COM_CREATE_TEMPORARY_TABLE', 'COM_EXECUTE_IMMEDIATE', 'COM_EXECUTE_SQL') \
+     LIMIT 1";
 
 impl ServerConn {
     /// The session state of changes that no answer has named yet.

@@ -23,13 +23,18 @@ async fn stored_code_cannot_swallow_the_error_of_the_guard() {
         "INSERT INTO g VALUES (1, 0)",
         &format!("CREATE FUNCTION f () RETURNS INT DETERMINISTIC BEGIN {all} RETURN 1; END"),
         &format!("CREATE PROCEDURE p () BEGIN {all} END"),
+        "CREATE FUNCTION calls () RETURNS INT DETERMINISTIC BEGIN CALL p(); RETURN 1; END",
         &format!("CREATE TRIGGER tr AFTER INSERT ON fires FOR EACH ROW BEGIN {one} END"),
     ];
     run(&mut b, &code).await;
     run(&mut second, &[code[1]]).await;
     let before = contents(&mut second).await;
     let change = format!("UPDATE {db}_2.g SET v = 5");
-    for write in ["SELECT f()", "INSERT INTO fires VALUES (1)", "CALL p()"] {
+    for write in [
+        "SELECT f()",
+        "INSERT INTO fires VALUES (1)",
+        "SELECT calls()",
+    ] {
         run(&mut a, &[&AT_HOME[..], &[&change]].concat()).await;
         let (error, _) = refused_commit(&mut a, async {
             run(&mut b, &["BEGIN"]).await;

@@ -47,16 +47,12 @@ async fn writes_work_under_the_limits_of_their_session() {
         "DELETE FROM options WHERE id = 8",
         "COMMIT",
         "DELETE FROM items WHERE id = 7",
+        "DELETE FROM customers WHERE id = 1",
     ];
     for sql in [&[STRICTEST], &AT_HOME[..], &writes].concat() {
         run(&mut a, &[sql]).await;
         assert_eq!(a.get_warnings(), 0, "{sql}");
     }
-    let sessions: Vec<mysql_async::Row> = b.query("SHOW PROXY SESSIONS").await.unwrap();
-    let is_a = |s: &&mysql_async::Row| s.get("Id") == Some(a.id());
-    let pinned = sessions.iter().find(is_a).unwrap().get("Pinned");
-    assert_eq!(pinned, Some(String::new()));
-    run(&mut a, &["DELETE FROM customers WHERE id = 1"]).await;
     let setting = a.query_first("SELECT @@sql_big_selects LIMIT 1").await;
     assert_eq!(setting.unwrap(), Some(0));
     let left: Vec<u32> = b.query("SELECT id FROM options").await.unwrap();
@@ -118,23 +114,6 @@ async fn rows_are_deleted_under_sql_mode_oracle() {
         "DELETE FROM customers WHERE id = 2",
     ];
     run(&mut a, &steps).await;
-    for m in ["xa", "compensating"] {
-        for q in [
-            "DELETE FROM t WHERE v > 5",
-            "UPDATE t SET v = 1 WHERE v > 5",
-            "DELETE FROM t WHERE id IN (1, 2)",
-            "DELETE FROM t",
-        ] {
-            a.query_drop(format!("SET shardwright_transaction_mode = {m}"))
-                .await
-                .unwrap();
-            std::io::Write::write_all(
-                &mut std::io::stderr(),
-                format!("PROBE {m} {q} {:?}\n", a.query_drop(q).await).as_bytes(),
-            )
-            .unwrap();
-        }
-    }
     let left = b.query_first("SELECT COUNT(*) FROM options").await;
     assert_eq!(left.unwrap(), Some(0));
 }

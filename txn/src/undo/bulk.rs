@@ -8,15 +8,18 @@ use super::links::LinkTrigger;
 use super::table::UndoTable;
 use catalog::TableName;
 
-/// The head of a statement that must not insert in bulk.
-pub(super) const NO_BULK: &str = "SET STATEMENT unique_checks = 1 FOR ";
+/// A condition: the session lets InnoDB insert in bulk.
+pub(super) const MAY_BULK: &str = "NOT (@@unique_checks OR @@foreign_key_checks)";
+/// A server takes it back when the trigger ends, but reports a change, which the proxy then reads: so it is
+/// for such sessions alone.
+pub(super) const CHECKS_ON: &str = "SET unique_checks = 1; ";
 
 impl UndoTable {
     /// For a table that has a trigger of this one behind its inserts. InnoDB notes the setting when a table is
     /// opened, and goes by that for the row that follows.
     pub(super) fn no_bulk_trigger(&self, on: &TableName) -> LinkTrigger {
         let body = format!(
-            "IF NOT (@@unique_checks OR @@foreign_key_checks) THEN {NO_BULK}\
+            "IF {MAY_BULK} THEN {CHECKS_ON}\
              DO (SELECT 1 FROM {} WHERE FALSE); END IF; ",
             self.guard_name()
         );

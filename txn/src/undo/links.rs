@@ -194,10 +194,11 @@ impl UndoTable {
         let (guard, wait) = (self.guard_name(), wait_for_word());
         let [below, above] = ["00", "ff"].map(|b| format!("CONCAT(value, REPEAT(x'{b}', 8))"));
         // One at a time: a read of them all would go on to the row behind the fence, and lock it.
+        // A server takes the setting back when the trigger ends.
         let read = format!(
-            "SET this = below; REPEAT SET holder = NULL; \
-             {head}SET STATEMENT sql_big_selects = 1 FOR \
-             SELECT mark, gid INTO this, holder FROM {guard} AS {SHARED} FORCE INDEX (PRIMARY) \
+            "IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; \
+             SET this = below; REPEAT SET holder = NULL; \
+             {head}SELECT mark, gid INTO this, holder FROM {guard} AS {SHARED} FORCE INDEX (PRIMARY) \
              WHERE mark > this AND mark <= above ORDER BY mark LIMIT 1 LOCK IN SHARE MODE; \
              IF holder IS NOT NULL AND NOT (holder <=> {GID}) THEN {wait}END IF; \
              UNTIL holder IS NULL END REPEAT; "

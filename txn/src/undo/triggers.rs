@@ -1,6 +1,6 @@
 //! The triggers that keep images, and guard the rows of these.
 
-use super::bulk::NO_BULK;
+use super::bulk::{CHECKS_ON, MAY_BULK};
 use super::column;
 use super::name::{self, DEFINER, GID, ON_GUARD, RELATIVE};
 use super::table::UndoTable;
@@ -66,7 +66,7 @@ impl UndoTable {
         let rows: Vec<String> = images.iter().map(row).collect();
         format!(
             "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}\
-             {NO_BULK}INSERT INTO {} VALUES {}; END; END IF",
+             IF {MAY_BULK} THEN {CHECKS_ON}END IF; INSERT INTO {} VALUES {}; END; END IF",
             self.refuse(event),
             self.name(),
             rows.join(", ")

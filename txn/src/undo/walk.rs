@@ -78,12 +78,11 @@ impl UndoTable {
 impl<'l> Walk<'l> {
     /// All ways from the row of the trigger, whose own marks are met by the trigger behind the write.
     fn ways(&mut self, event: &str) -> Result<String, NotUndoable> {
-        // A way that has changed does not end others. One beyond max_join_size (1104) is walked once more:
-        // cursors know no SET STATEMENT, and a server takes the setting back when the trigger ends.
+        // A way that has changed does not end others. A server takes the setting back when the trigger ends.
         let apart = |way: String| {
             format!(
-                "BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; way: FOR attempt IN 1..2 DO BEGIN \
-                 DECLARE EXIT HANDLER FOR 1104 SET sql_big_selects = 1; {way}LEAVE way; END; END FOR; END; "
+                "BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; \
+                 IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; {way}END; "
             )
         };
         let (lineage, mut ways) = (self.lineage, String::new());
