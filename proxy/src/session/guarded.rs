@@ -4,18 +4,29 @@
 use super::outcome::{Conditions, Outcome};
 use super::stop::{Stop, err_packet};
 use errors::{ClientError, TransactionError};
-use shard::verbs::kept::restore_guard_error;
 use wire::reply::ErrPacket;
+
+/// ER_TOO_LONG_IDENT.
+const NAME_TOO_LONG: u16 = 1059;
 
 fn is(err: &ErrPacket, error: TransactionError) -> bool {
     let error = ClientError::from(error);
     err.code == error.code().number && err.message == error.to_string()
 }
 
+/// The guard stops a statement by a KILL of its own, which no handler inside can catch. Its words come in the
+/// refusal of a name then, cut short (decision 41).
+fn is_killed_by_guard(err: &ErrPacket) -> bool {
+    err.code == NAME_TOO_LONG && {
+        let words = ClientError::from(TransactionError::RowInDoubt).to_string();
+        let start = words.split(';').next();
+        start.is_some_and(|start| err.message.contains(start))
+    }
+}
+
 /// Turns the guard's error into the one that the client gets; other errors stay as they are.
 pub(crate) fn reword(err: &mut ErrPacket) {
-    restore_guard_error(err);
-    if is(err, TransactionError::RowInDoubt) {
+    if is(err, TransactionError::RowInDoubt) || is_killed_by_guard(err) {
         *err = err_packet(&TransactionError::GaveWayToUndo.into());
     }
 }

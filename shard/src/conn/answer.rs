@@ -105,7 +105,6 @@ impl ServerConn {
             Control::Err => {
                 let mut err = ErrPacket::decode(payload).map_err(|e| self.broken(e))?;
                 crate::account::hide(&mut err);
-                crate::verbs::kept::restore_guard_error(&mut err);
                 answer.err = Some(err);
             }
             Control::PrepareOk => answer.head = payload.to_vec(),

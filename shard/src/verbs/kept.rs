@@ -5,30 +5,10 @@ use super::transaction::Begun;
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
 use crate::verbs::transaction::{Begin, NextTransaction};
-use errors::{ClientError, TransactionError};
 use std::rc::Rc;
-use wire::reply::ErrPacket;
 
 /// Ends the keeping of images.
 const KEEP_NO_MORE: &str = "SET @shardwright_gid = NULL";
-
-/// ER_TOO_LONG_IDENT.
-const NAME_TOO_LONG: u16 = 1059;
-
-/// The write guard stops a statement by a KILL of its own, which no handler can catch. Its words come in the
-/// refusal of a name then: this makes its own error of that. Other errors stay as they are.
-pub fn restore_guard_error(err: &mut ErrPacket) {
-    if err.code != NAME_TOO_LONG {
-        return;
-    }
-    let error = ClientError::from(TransactionError::RowInDoubt);
-    let (code, message) = (error.code(), error.to_string());
-    // The server cuts the name short.
-    let start = message.split(';').next().unwrap_or_default();
-    if err.message.contains(start) {
-        *err = ErrPacket::new(code.number, code.sqlstate, message);
-    }
-}
 
 /// How a branch that is not the home of its transaction can wait for the others.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -97,7 +97,8 @@ async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
     let twice = "INSERT INTO parent VALUES (1), (2), (1)";
     assert_eq!(error_of(&mut a, twice).await.0, 1062);
     run(&mut a, &["COMMIT"]).await;
-    let left = "SELECT (SELECT COUNT(*) FROM bare), (SELECT COUNT(*) FROM parent), v, @@unique_checks FROM filled";
+    let left = "SELECT (SELECT COUNT(*) FROM bare), (SELECT COUNT(*) FROM parent), v, \
+        @@unique_checks FROM filled";
     assert_eq!(a.query_first(left).await.unwrap(), Some((0, 0, 1, 0)));
 }
 

@@ -164,8 +164,8 @@ pub(super) fn unless_undoing(
 /// Waits until the transaction in the variable `holder` stays, or fails. It counts in `waited_ms`.
 ///
 /// A handler in a function or trigger could swallow a SIGNAL, and the write would stay. So for clients of the
-/// proxies, whose connections track their state, and for events the statement kills itself, with the error
-/// that [`shard::verbs::kept::restore_guard_error`] knows (decision 41).
+/// proxies, whose connections track their state, and for events the statement kills itself, with an error
+/// by which the proxy knows why (decision 41).
 pub(super) fn wait_for_word() -> String {
     let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
     let error = ClientError::from(TransactionError::RowInDoubt);
