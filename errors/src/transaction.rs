@@ -115,6 +115,12 @@ area! {
         "foreign key {key} changes other rows with this one, which could not be undone on a shard that is \
          not the transaction's first: use a transaction of its own";
 
+    /// In mode `compensating`, a table that has the proxies' triggers cannot be filled in bulk: rows could be
+    /// lost. The proxies see to that, unless stored code or the statement itself turns the checks off.
+    InsertUnchecked = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "this table takes no inserts without both unique_checks and foreign_key_checks now: set \
+         unique_checks = 1";
+
     /// In mode `compensating`, nobody knows which tables stored code changes, or the text behind an EXECUTE.
     StoredCodeApart { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "the statement runs stored code, or EXECUTE, on shard {shard}, whose changes could not be undone, \

@@ -56,9 +56,10 @@ mod write;
 
 pub use names::MOVE_DATABASE;
 
-use errors::AvailabilityError;
+use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;
 use shard::ShardError;
+use txn::undo::is_killed_by_guard;
 
 /// ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK.
 const WAITED_IN_VAIN: [u16; 2] = [1205, 1213];
@@ -117,6 +118,10 @@ impl Trouble {
 impl From<ShardError> for Trouble {
     fn from(e: ShardError) -> Self {
         let code = match &e {
+            ShardError::Server { err, .. } if is_killed_by_guard(err.code, &err.message) => {
+                let why = ClientError::from(TransactionError::RowInDoubt);
+                return Self::in_use(why.to_string());
+            }
             ShardError::Server { err, .. } => Some(err.code),
             ShardError::Unusable(_) => None,
         };

@@ -155,7 +155,7 @@ async fn tables_change_while_images_of_them_are_kept() {
     .await;
     let triggers =
         "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'changes'";
-    assert_eq!(number(&mut second, triggers).await, Some(4));
+    assert_eq!(number(&mut second, triggers).await, Some(3));
     let shown: Vec<mysql_async::Row> = c.query("SHOW TRIGGERS").await.unwrap();
     assert!(shown.is_empty(), "{shown:?}");
     let alter = "ALTER TABLE t ADD w INT DEFAULT 3";
@@ -168,7 +168,7 @@ async fn tables_change_while_images_of_them_are_kept() {
         &["BEGIN", "UPDATE t SET w = w + 1, v = 2", "COMMIT"],
     )
     .await;
-    assert_eq!(number(&mut second, triggers).await, Some(4));
+    assert_eq!(number(&mut second, triggers).await, Some(3));
     assert_eq!(number(&mut c, "SELECT SUM(w + v) FROM t").await, Some(12));
     run(&mut c, &["TRUNCATE TABLE t", "DROP TABLE t"]).await;
     run(&mut c, &["DROP DATABASE changes"]).await;
@@ -501,7 +501,7 @@ async fn who_has_replicas_is_served_without_xa() {
             let of_shard = number(&mut connect(server.port).await, kept).await;
             triggers = triggers.max(of_shard);
         }
-        if triggers == Some(4) {
+        if triggers == Some(3) {
             break;
         }
         assert!(Instant::now() < until, "the replicas are not seen");

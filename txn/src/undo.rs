@@ -24,6 +24,7 @@ pub mod marks;
 mod name;
 pub mod needed;
 mod obstacle;
+mod overlap;
 pub mod recovery;
 mod related;
 pub mod setup;
@@ -33,6 +34,7 @@ mod triggers;
 mod walk;
 
 pub use compensation::{Compensation, Others, UndoAnswer, UndoStep, Undone};
+pub use guard::is_killed_by_guard;
 pub use imaged::Imaged;
 pub use name::is_of_undo;
 pub use obstacle::NotUndoable;

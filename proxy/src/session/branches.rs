@@ -200,9 +200,18 @@ impl Branches {
     ) -> Result<&mut Branch, Stop> {
         let kept = self.keep_images(worker, client, shard).await?;
         let amounts = self.may_change.amounts;
+        let writes = self.may_change.others || !self.may_change.tables.is_empty();
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
         branch.wrote = true;
+        if writes && worker.flavor.get().mariadb {
+            // The triggers of mode `compensating` need it, whatever this session's mode is (decision 41).
+            let settings = match branch.pins.is_empty() {
+                true => client.settings.wanted(user_variables),
+                false => &client.settings.all,
+            };
+            branch.conn()?.plan_no_bulk(settings);
+        }
         if !kept.is_empty() {
             branch.conn()?.plan_amounts(amounts);
         }

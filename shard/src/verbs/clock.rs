@@ -29,8 +29,8 @@ impl ServerConn {
 
     /// What `timestamp` was set to; `DEFAULT` where it goes on, so that two looks differ.
     pub async fn clock(&mut self) -> Result<String, ShardError> {
-        let first = self.rows_of("SELECT @@timestamp").await?;
-        let stands = first == self.rows_of("SELECT @@timestamp").await?;
+        let first = self.rows_of("SELECT @@timestamp LIMIT 1").await?;
+        let stands = first == self.rows_of("SELECT @@timestamp LIMIT 1").await?;
         let set = first.into_iter().flatten().next().filter(|_| stands);
         Ok(set.unwrap_or_else(|| "DEFAULT".to_string()))
     }

@@ -58,7 +58,8 @@ impl ServerConn {
         let probe = |c: &&str| format!("JSON_ARRAY(COALESCE(v.{}, JSON_OBJECT()))", quote_name(c));
         let probes = Vec::from_iter(texts.iter().map(probe)).join(", ");
         let sql = format!(
-            "SELECT {probes} FROM (SELECT 1) AS one LEFT JOIN (SELECT * FROM {view} LIMIT 0) AS v ON TRUE"
+            "SELECT {probes} FROM (SELECT 1) AS one LEFT JOIN (SELECT * FROM {view} LIMIT 0) AS v ON TRUE \
+             LIMIT 1"
         );
         let answers = self.rows_of(&sql).await?.into_iter().flatten();
         let json = texts.iter().zip(answers).filter(|(_, a)| a == "[{}]");

@@ -34,6 +34,19 @@ impl ServerConn {
         }
     }
 
+    /// Behind [`Self::plan_session`] with these settings: plans unique_checks for one request, if they would
+    /// let MariaDB insert in bulk. The next request finds the session's own again.
+    pub fn plan_no_bulk(&mut self, settings: &Settings) {
+        let is_on = |v: &str| v == "1" || v.trim_matches('\'').eq_ignore_ascii_case("ON");
+        let is_off = |name| settings.get(name).is_some_and(|v| !is_on(v));
+        if is_off("unique_checks") && is_off("foreign_key_checks") {
+            let mut checked = settings.clone();
+            checked.set("unique_checks", "1");
+            let effect = Effect::Settings(Rc::new(checked));
+            self.plan(Section::Request, "SET unique_checks = 1", effect);
+        }
+    }
+
     /// Brings settings and database to what a session wants.
     pub async fn use_session(
         &mut self,

@@ -15,9 +15,10 @@ const NAMES_ON_MYSQL: &str = "SELECT VARIABLE_NAME FROM performance_schema.user_
 impl ServerConn {
     /// The names of its user variables, without those by which the proxies say what a shard is to keep.
     pub async fn user_variable_names(&mut self, mariadb: bool) -> Result<Vec<String>, ShardError> {
-        let rows = self
-            .rows_of(if mariadb { NAMES } else { NAMES_ON_MYSQL })
-            .await?;
+        let names = if mariadb { NAMES } else { NAMES_ON_MYSQL };
+        // Whatever the session's sql_select_limit is.
+        let answer = self.run_own(&format!("{names} LIMIT {}", u64::MAX)).await?;
+        let rows = answer.text_rows().map_err(|e| self.broken(e))?;
         let names = rows
             .iter()
             .filter_map(|r| r.first())
@@ -27,7 +28,8 @@ impl ServerConn {
 
     /// What sessions begin with; `name` is a word.
     pub async fn global_variable(&mut self, name: &str) -> Result<String, ShardError> {
-        self.cell_of(&format!("SELECT @@global.{name}"), 0).await
+        self.cell_of(&format!("SELECT @@global.{name} LIMIT 1"), 0)
+            .await
     }
 
     /// Names and values of the global variables whose names begin with a word, as SHOW writes them.

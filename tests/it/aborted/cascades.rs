@@ -235,10 +235,35 @@ async fn keys_that_cascade_nowhere_cost_nothing_and_too_many_ways_are_refused() 
     let low = ["INSERT INTO low VALUES (1, NULL)"];
     run(&mut a, &[&AT_HOME[..], &low].concat()).await;
     let walks = "SELECT COUNT(*) FROM information_schema.TRIGGERS \
-        WHERE TRIGGER_SCHEMA = DATABASE() AND ACTION_TIMING = 'BEFORE' AND EVENT_MANIPULATION <> 'INSERT'";
+        WHERE TRIGGER_SCHEMA = DATABASE() AND ACTION_TIMING = 'BEFORE'";
     assert_eq!(number(&mut second, walks).await, 0);
     let insert = "INSERT INTO three (id) VALUES (1)";
     let (code, text) = error_of(&mut a, insert).await;
     assert!(code == 1235 && text.contains("more ways"), "{text}");
     run(&mut a, &["COMMIT", insert]).await;
+}
+
+#[tokio::test]
+async fn cascades_of_updates_that_the_guard_cannot_follow_are_refused() {
+    let tables = [
+        "pairs (a INT, b INT, kind ENUM('x') NOT NULL, PRIMARY KEY (a, b))",
+        "whole (a INT, b INT, n INT, PRIMARY KEY (a, b, n), \
+         FOREIGN KEY (a, b) REFERENCES pairs (a, b) ON UPDATE CASCADE)",
+        "half (a INT PRIMARY KEY, b INT, FOREIGN KEY (a, b) REFERENCES pairs (a, b) ON UPDATE CASCADE)",
+        "other (b INT PRIMARY KEY)",
+        "shared (id INT PRIMARY KEY, a INT, b INT, FOREIGN KEY (b) REFERENCES other (b), \
+         FOREIGN KEY (a, b) REFERENCES pairs (a, b) ON UPDATE CASCADE)",
+        "below (id INT PRIMARY KEY, a INT, b INT, n INT, FOREIGN KEY (a, b, n) REFERENCES whole (a, b, n))",
+    ];
+    let ([mut a, _, _], _alone) = family_of(&tables, &[]).await;
+    run(&mut a, &[&AT_HOME[..], &["DELETE FROM whole"]].concat()).await;
+    for (table, why) in [
+        ("half", "its key PRIMARY"),
+        ("other", "writes into its key"),
+        ("below", "ENUM column kind"),
+    ] {
+        let (code, text) = error_of(&mut a, &format!("DELETE FROM {table}")).await;
+        assert!(code == 1235 && text.contains(why), "{table}: {text}");
+    }
+    run(&mut a, &["DELETE FROM shared", "COMMIT"]).await;
 }

@@ -103,6 +103,65 @@ async fn rows_stay_and_statements_are_whole_without_checks_of_keys() {
 }
 
 #[tokio::test]
+async fn inserts_that_turn_the_checks_off_behind_the_proxy_are_refused() {
+    let ([mut a, _, mut second], _alone) = family_of(&["bare (id INT PRIMARY KEY)"], &[]).await;
+    let steps = ["INSERT INTO bare VALUES (1)", "ROLLBACK"];
+    run(&mut a, &[&AT_HOME[..], &steps].concat()).await;
+    let unchecked = "SET unique_checks = OFF, foreign_key_checks = OFF";
+    run(&mut second, &["TRUNCATE bare", unchecked]).await;
+    let (code, text) = error_of(&mut second, "INSERT INTO bare VALUES (1), (2)").await;
+    assert!(code == 1235 && text.contains("unique_checks"), "{text}");
+    let prepared = a.prep("INSERT INTO bare VALUES (?)").await.unwrap();
+    run(&mut a, &[unchecked, "INSERT INTO bare VALUES (3)"]).await;
+    a.exec_drop(&prepared, (4,)).await.unwrap();
+    let others = [
+        "INSERT INTO bare SELECT id + 10 FROM t WHERE id = 1",
+        "LOCK TABLES bare WRITE",
+        "INSERT INTO bare VALUES (12)",
+        "UNLOCK TABLES",
+        "SET @checks = @@unique_checks",
+    ];
+    run(&mut a, &others).await;
+    let left = "SELECT GROUP_CONCAT(id ORDER BY id), @@unique_checks, @checks FROM bare";
+    let expected = ("3,4,11,12".to_string(), 0, 0);
+    assert_eq!(a.query_first(left).await.unwrap(), Some(expected));
+}
+
+/// With a trigger in front of its inserts or updates, MariaDB would refuse the first and store 0 by the last.
+#[tokio::test]
+async fn columns_that_are_not_null_get_what_a_plain_server_gives_them() {
+    let table =
+        "kinds (id INT PRIMARY KEY, kind ENUM('a', 'b') NOT NULL, v INT NOT NULL, w INT NOT NULL)";
+    let ([mut a, _, _], _alone) = family_of(&[table], &[]).await;
+    let steps = [
+        "INSERT INTO kinds (id, v, w) VALUES (1, 1, 1)",
+        "UPDATE IGNORE kinds SET v = NULL, w = v + 5",
+        "COMMIT",
+    ];
+    run(&mut a, &[&AT_HOME[..], &steps].concat()).await;
+    let row = a.query_first("SELECT kind, w FROM kinds").await.unwrap();
+    assert_eq!(row, Some(("a".to_string(), 5)));
+}
+
+#[tokio::test]
+async fn what_the_proxy_reads_for_a_session_is_not_cut_by_its_limit() {
+    let ([mut a, _, _], _alone) = family_of(&[], &[]).await;
+    let steps = [
+        "CREATE PROCEDURE sets () SET @left = 7, timestamp = 1700000000",
+        "SET sql_select_limit = 0",
+        "CALL sets()",
+        "SELECT SQL_CALC_FOUND_ROWS id FROM t WHERE id = 2 LIMIT 0",
+    ];
+    run(&mut a, &steps).await;
+    let found = a.query_first("SELECT FOUND_ROWS() LIMIT 1").await;
+    assert_eq!(found.unwrap(), Some(1));
+    for id in [1, 2] {
+        let read = format!("SELECT @left, UNIX_TIMESTAMP() FROM t WHERE id = {id} LIMIT 1");
+        assert_eq!(a.query_first(read).await.unwrap(), Some((7, 1_700_000_000)));
+    }
+}
+
+#[tokio::test]
 async fn rows_are_deleted_under_sql_mode_oracle() {
     let ([mut a, mut b, _], _alone) = shop().await;
     let steps = [

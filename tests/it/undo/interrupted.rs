@@ -229,7 +229,7 @@ async fn triggers_go_when_nobody_needs_them() {
     assert_eq!(kept.unwrap(), Kept::Ready);
     tokio::time::sleep(2 * short).await;
     needed::remove_unneeded(&mut conn).await.unwrap();
-    assert_eq!(twins.kept.query_first(&count).await.unwrap(), Some(8));
+    assert_eq!(twins.kept.query_first(&count).await.unwrap(), Some(6));
     let over = format!(
         "UPDATE shardwright_sys.imaged SET needed_until = NOW() - INTERVAL 1 SECOND WHERE images IN \
          (SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
@@ -246,7 +246,7 @@ async fn triggers_go_when_nobody_needs_them() {
     for sql in ["START TRANSACTION", "SELECT * FROM t"] {
         twins.kept.query_drop(sql).await.unwrap();
     }
-    for (end, left) in [("SELECT 1", 8), ("COMMIT", 4)] {
+    for (end, left) in [("SELECT 1", 6), ("COMMIT", 3)] {
         twins.kept.query_drop(end).await.unwrap();
         needed::remove_unneeded(&mut conn).await.unwrap();
         assert_eq!(twins.kept.query_first(&count).await.unwrap(), Some(left));

@@ -2,11 +2,11 @@
 //!
 //! Without unique_checks and foreign_key_checks, as dumps are restored, MariaDB fills an empty table without
 //! a log of its rows, and locks it. Any error then takes back all since, also a duplicate mark that a trigger
-//! handles; and a trigger that does more than insert makes the first row of a failed statement stay.
+//! handles; and a trigger that does more than insert makes the first row of a failed statement stay. So the
+//! proxies send writes with unique_checks, and the triggers refuse inserts that come without both.
 
-use super::links::LinkTrigger;
-use super::table::UndoTable;
-use catalog::TableName;
+use errors::{ClientError, TransactionError};
+use sql::ident::quote_string;
 
 /// A condition: the session lets InnoDB insert in bulk.
 pub(super) const MAY_BULK: &str = "NOT (@@unique_checks OR @@foreign_key_checks)";
@@ -14,15 +14,15 @@ pub(super) const MAY_BULK: &str = "NOT (@@unique_checks OR @@foreign_key_checks)
 /// for such sessions alone.
 pub(super) const CHECKS_ON: &str = "SET unique_checks = 1; ";
 
-impl UndoTable {
-    /// For a table that has a trigger of this one behind its inserts. InnoDB notes the setting when a table
-    /// is opened, and goes by that for the row that follows.
-    pub(super) fn no_bulk_trigger(&self, on: &TableName) -> LinkTrigger {
-        let body = format!(
-            "IF {MAY_BULK} THEN {CHECKS_ON}\
-             DO (SELECT 1 FROM {} WHERE FALSE); END IF; ",
-            self.guard_name()
-        );
-        self.link_trigger("BEFORE insert", on, &body)
+/// What a trigger behind an event begins with. Once it has used a table, the row cannot be taken back.
+pub(super) fn refusal(event: &str) -> String {
+    if event != "insert" {
+        return String::new();
     }
+    let error = ClientError::from(TransactionError::InsertUnchecked);
+    let (code, text) = (error.code(), quote_string(&error.to_string(), false));
+    format!(
+        "IF {MAY_BULK} THEN SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; ",
+        code.sqlstate, code.number
+    )
 }

@@ -27,6 +27,8 @@ const CHARS_MAX: u32 = 3_072;
 pub(super) const NOT_ISOLATED: &str = "SET STATEMENT innodb_snapshot_isolation = OFF FOR ";
 /// No lock can have a name of this length.
 const NO_NAME_CHARS: u32 = 1_000;
+/// ER_TOO_LONG_IDENT, which a server says of it.
+const NAME_TOO_LONG: u16 = 1059;
 /// Triggers of earlier versions do not have it.
 pub(super) const KILL: &str = "KILL QUERY";
 
@@ -179,4 +181,14 @@ pub(super) fn wait_for_word() -> String {
          SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; ",
         code.sqlstate, code.number
     )
+}
+
+/// True for the error of a statement that the guard has killed. Its words come in the refusal of a name, cut
+/// short, in whatever language the server speaks.
+pub fn is_killed_by_guard(code: u16, message: &str) -> bool {
+    code == NAME_TOO_LONG && {
+        let words = ClientError::from(TransactionError::RowInDoubt).to_string();
+        let start = words.split(';').next();
+        start.is_some_and(|start| message.contains(start))
+    }
 }

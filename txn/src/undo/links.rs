@@ -6,6 +6,7 @@
 //! without a transaction, so that others insert nothing into those gaps. Marks and fences of one value begin
 //! with the same eight bytes.
 
+use super::bulk;
 use super::guard::{GuardedKey, unless_undoing, wait_for_word};
 use super::name::{self, DEFINER, GID};
 use super::table::UndoTable;
@@ -107,7 +108,7 @@ impl UndoTable {
                 let steps = bodies(head).remove(&(on, event));
                 steps.into_iter().flatten().collect()
             };
-            let body = unless_undoing(with, has_snapshot_isolation);
+            let body = bulk::refusal(event) + &unless_undoing(with, has_snapshot_isolation);
             self.link_trigger(&format!("AFTER {event}"), on, &body)
         };
         bodies("").into_keys().map(trigger).collect()

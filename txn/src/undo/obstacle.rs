@@ -16,6 +16,18 @@ pub enum NotUndoable {
     Trigger(String),
     /// Cascades from this table come to it on more ways than a trigger can follow.
     Cascades(TableName),
+    /// ON UPDATE CASCADE writes into a key that the undo depends on.
+    Overlap {
+        /// The table that has both keys.
+        table: TableName,
+        /// The foreign key that cascades.
+        key: String,
+        /// The unique or foreign key that shares a column with it.
+        other: String,
+    },
+    /// The guard needs a trigger in front of the updates of a table, with which MariaDB refuses inserts that
+    /// leave out this column.
+    EnumWithoutDefault(TableName, String),
 }
 
 impl Display for NotUndoable {
@@ -31,6 +43,16 @@ impl Display for NotUndoable {
             NotUndoable::Cascades(from) => write!(
                 f,
                 "foreign keys cascade to it from {from} on more ways than the write guard can follow"
+            ),
+            NotUndoable::Overlap { table, key, other } => write!(
+                f,
+                "ON UPDATE CASCADE of foreign key {key} of {table} writes into its key {other}, where the \
+                 write guard cannot follow"
+            ),
+            NotUndoable::EnumWithoutDefault(table, column) => write!(
+                f,
+                "updates cascade to it from {table}, whose ENUM column {column} needs a DEFAULT for the \
+                 write guard's trigger"
             ),
             NotUndoable::Trigger(name) => {
                 write!(

@@ -5,6 +5,7 @@ use super::lineage::Lineage;
 use super::links::{Link, LinkTrigger};
 use super::name::{self, DEFINER};
 use super::obstacle::NotUndoable;
+use super::overlap;
 use super::table::UndoTable;
 use catalog::TableName;
 use catalog::definition::TableDefinition;
@@ -26,13 +27,10 @@ pub(super) async fn wanted(
 ) -> Result<Result<Vec<LinkTrigger>, NotUndoable>, ShardError> {
     let table = undo.table();
     let neighbours = neighbours(conn, table).await?;
+    if let Some(why) = overlap::obstacle(table, &neighbours) {
+        return Ok(Err(why));
+    }
     let mut wanted = undo.link_triggers(&links(table, &neighbours), has_snapshot_isolation);
-    let is_child = |d: &TableDefinition| d.foreign_keys.iter().any(|key| key.table == *table);
-    let children = neighbours
-        .iter()
-        .filter(|(t, d)| *t != table && is_child(d));
-    let inserted = children.map(|(child, _)| child).chain([table]);
-    wanted.extend(inserted.map(|on| undo.no_bulk_trigger(on)));
     let lineage = lineage(conn, table, neighbours).await?;
     let walks = undo.walk_triggers(&lineage, has_snapshot_isolation);
     Ok(walks.map(|walks| {

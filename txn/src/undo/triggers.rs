@@ -1,6 +1,6 @@
 //! The triggers that keep images, and guard the rows of these.
 
-use super::bulk::{CHECKS_ON, MAY_BULK};
+use super::bulk::{self, CHECKS_ON, MAY_BULK};
 use super::column;
 use super::name::{self, DEFINER, GID, ON_GUARD, RELATIVE};
 use super::table::UndoTable;
@@ -24,9 +24,10 @@ impl UndoTable {
             let name = name::trigger(&self.table, event);
             let sql = format!(
                 "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW \
-                 BEGIN {}{}; END",
+                 BEGIN {}{}{}; END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
+                bulk::refusal(event),
                 self.guard(event, has_snapshot_isolation),
                 self.keep(event, images)
             );

@@ -11,7 +11,7 @@ use super::name::UNDOING;
 use super::obstacle::NotUndoable;
 use super::table::UndoTable;
 use catalog::TableName;
-use catalog::definition::ForeignKey;
+use catalog::definition::{Column, ForeignKey};
 use sql::ident::{quote_name, quote_qualified};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ impl UndoTable {
         };
         let meet = self.wait_for_children("parent", head);
         let mut triggers = Vec::new();
-        for from in lineage.definitions.keys() {
+        for (from, definition) in &lineage.definitions {
             for event in ["delete", "update"] {
                 let mut walk = Walk {
                     lineage,
@@ -61,6 +61,13 @@ impl UndoTable {
                 let ways = walk.ways(event)?;
                 if ways.is_empty() {
                     continue;
+                }
+                let mut columns = definition.columns.iter().filter(|_| event == "update");
+                if let Some(c) = columns.find(|c| has_implied_default(c)) {
+                    return Err(NotUndoable::EnumWithoutDefault(
+                        from.clone(),
+                        c.name.clone(),
+                    ));
                 }
                 let body = format!(
                     "IF {UNDOING} IS NULL AND @@foreign_key_checks THEN BEGIN \
@@ -237,6 +244,11 @@ impl<'l> Walk<'l> {
         let never: String = self.read.iter().map(never).collect();
         format!("IF FALSE THEN {never}END IF; ")
     }
+}
+
+/// Such a column gets its first value where an insert leaves it out, but not behind a BEFORE UPDATE trigger.
+fn has_implied_default(c: &Column) -> bool {
+    c.data_type.starts_with("enum(") && !c.nullable && c.default.is_none()
 }
 
 /// The name of the row at a depth.

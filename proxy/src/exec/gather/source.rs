@@ -195,7 +195,11 @@ impl<'s> Sources<'s> {
             self.branches
                 .follow_lock_waits(&self.worker.lock_waits, session);
             let conn = self.branches.held(shard)?.conn()?;
-            conn.plan_session(self.computing.as_ref().unwrap_or(&self.settings), database);
+            let settings = self.computing.as_ref().unwrap_or(&self.settings);
+            conn.plan_session(settings, database);
+            if self.writes && self.worker.flavor.get().mariadb {
+                conn.plan_no_bulk(settings);
+            }
             // What is written from copies is values, whatever the statement says.
             conn.plan_amounts(false);
             return Ok(conn);

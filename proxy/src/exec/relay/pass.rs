@@ -105,7 +105,7 @@ fn pass_control(
     let payload = &packet[HEADER_LEN..];
     if options.part == Part::Discard {
         if control == Control::Err {
-            end.err = Some(ErrPacket::decode(payload)?);
+            guarded::reword(end.err.insert(ErrPacket::decode(payload)?));
         }
         return Ok(());
     }
