@@ -1,5 +1,6 @@
 //! Why a table cannot be undone.
 
+use catalog::TableName;
 use std::fmt::{Display, Formatter, Result};
 
 /// What keeps a table from being written on a shard that is not the transaction's home.
@@ -13,6 +14,20 @@ pub enum NotUndoable {
     Column(&'static str),
     /// A trigger of the table does more than assign columns, and would do so again when rows are put back.
     Trigger(String),
+    /// Cascades from this table come to it on more ways than a trigger can follow.
+    Cascades(TableName),
+    /// ON UPDATE CASCADE writes into a key that the undo depends on.
+    Overlap {
+        /// The table that has both keys.
+        table: TableName,
+        /// The foreign key that cascades.
+        key: String,
+        /// The unique or foreign key that shares a column with it.
+        other: String,
+    },
+    /// The guard needs a trigger in front of the updates of a table, with which MariaDB refuses inserts that
+    /// leave out this column.
+    EnumWithoutDefault(TableName, String),
 }
 
 impl Display for NotUndoable {
@@ -25,6 +40,20 @@ impl Display for NotUndoable {
             NotUndoable::Column(name) => {
                 write!(f, "undo has another use for the name of its column {name}")
             }
+            NotUndoable::Cascades(from) => write!(
+                f,
+                "foreign keys cascade to it from {from} on more ways than the write guard can follow"
+            ),
+            NotUndoable::Overlap { table, key, other } => write!(
+                f,
+                "ON UPDATE CASCADE of foreign key {key} of {table} writes into its key {other}, where the \
+                 write guard cannot follow"
+            ),
+            NotUndoable::EnumWithoutDefault(table, column) => write!(
+                f,
+                "updates cascade to it from {table}, whose ENUM column {column} needs a DEFAULT for the \
+                 write guard's trigger"
+            ),
             NotUndoable::Trigger(name) => {
                 write!(
                     f,

@@ -1,5 +1,6 @@
 //! The triggers that keep images, and guard the rows of these.
 
+use super::bulk::{self, CHECKS_ON, MAY_BULK};
 use super::column;
 use super::name::{self, DEFINER, GID, ON_GUARD, RELATIVE};
 use super::table::UndoTable;
@@ -23,9 +24,10 @@ impl UndoTable {
             let name = name::trigger(&self.table, event);
             let sql = format!(
                 "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW \
-                 BEGIN {}{}; END",
+                 BEGIN {}{}{}; END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
+                bulk::refusal(event),
                 self.guard(event, has_snapshot_isolation),
                 self.keep(event, images)
             );
@@ -65,7 +67,7 @@ impl UndoTable {
         let rows: Vec<String> = images.iter().map(row).collect();
         format!(
             "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}\
-             INSERT INTO {} VALUES {}; END; END IF",
+             IF {MAY_BULK} THEN {CHECKS_ON}END IF; INSERT INTO {} VALUES {}; END; END IF",
             self.refuse(event),
             self.name(),
             rows.join(", ")

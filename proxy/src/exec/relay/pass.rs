@@ -105,7 +105,7 @@ fn pass_control(
     let payload = &packet[HEADER_LEN..];
     if options.part == Part::Discard {
         if control == Control::Err {
-            end.err = Some(ErrPacket::decode(payload)?);
+            guarded::reword(end.err.insert(ErrPacket::decode(payload)?));
         }
         return Ok(());
     }
@@ -168,7 +168,7 @@ fn pass_control(
 /// Keeps how a statement ended of which the client is told later.
 fn keep_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
     match control {
-        Control::Err => end.err = Some(ErrPacket::decode(payload)?),
+        Control::Err => guarded::reword(end.err.insert(ErrPacket::decode(payload)?)),
         Control::Ok => end.ok = Some(OkPacket::decode(payload, true)?),
         _ => {}
     }
