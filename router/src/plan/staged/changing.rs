@@ -43,7 +43,7 @@ impl Changing {
     pub fn before(&self) -> TableName {
         let name = &self.table.name;
         let mut table = format!("__shardwright_before_{}", name.table);
-        // A name has 64 characters at most; two tables that begin alike are told apart by their length.
+        // A name has 64 characters at most; two tables that begin alike differ by their length.
         if table.chars().count() > 60 {
             let len = name.table.len();
             table = table.chars().take(56).collect::<String>() + &len.to_string();
