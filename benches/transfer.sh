@@ -44,6 +44,14 @@ transfer() { # name mode apart [table]
     /avg:/ { avg = $2 } /99th/ { p99 = $3 } /^commit/ { commit += $2; clients++ }
     END { printf "%s %.0f %.2f %.2f %.0f %.2f\n", name, rate, avg, p99, cpu / n, commit / clients / 1000 }' <<<"$out"
 }
+# A transaction that stays open beside its home keeps the all-clear away, as a stream of them does.
+with_a_mark() {
+  { echo "SET shardwright_transaction_mode = compensating; BEGIN;"
+    echo "UPDATE guarded SET balance = balance + 1 WHERE id = ${left%% *};"
+    echo "UPDATE guarded SET balance = balance - 1 WHERE id = ${right%% *};"
+    left=${right#* } right=${right#* } transfer with_marks auto off guarded >&3
+  } 3>&4 | sql bank
+} 4>&1
 for _ in $(seq "$rounds"); do
   transfer best_effort best_effort on
   transfer xa xa on
@@ -52,15 +60,18 @@ for _ in $(seq "$rounds"); do
   # The second shard has the triggers of mode compensating by now; the first, always home, has none.
   left=$right transfer with_triggers auto off guarded
   left=$right transfer one_shard auto off
+  with_a_mark
 done >"$dir/results"
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
-base=$(awk '$1 == "best_effort" { print $2 }' "$dir/results" | median)
-printf '%-14s %8s %10s %8s %8s %13s %14s\n' transfers "per s" "to b.e." "avg ms" "p99 ms" "COMMIT p50 ms" "proxy CPU us"
-for name in one_shard with_triggers best_effort xa compensating by_hand; do
-  of() { awk -v n="$name" -v c="$1" '$1 == n { print $c }' "$dir/results" | median; }
-  rate=$(of 2)
-  printf '%-14s %8s %10s %8s %8s %13s %14s\n' "$name" "$rate" "$(awk -v a="$rate" -v b="$base" 'BEGIN { printf "%.2f", a / b }')" \
-    "$(of 3)" "$(of 4)" "$(of 6)" "$([ $name = by_hand ] && echo - || of 5)"
+all() { awk -v n="$1" -v c="$2" '$1 == n { print $c }' "$dir/results"; }
+# Of the ratios within each round: machines change their speed from one to the next.
+to() { paste <(all "$name" 2) <(all "$1" 2) | awk '{ printf "%.2f\n", $1 / $2 }' | median; }
+of() { all "$name" "$1" | median; }
+row() { printf '%-14s %8s %12s %8s %10s %8s %8s %13s %13s\n' "$@"; }
+row transfers "per s" "to one shard" "to b.e." "to by hand" "avg ms" "p99 ms" "COMMIT p50 ms" "proxy CPU us"
+for name in one_shard with_triggers with_marks best_effort xa compensating by_hand; do
+  row "$name" "$(of 2)" "$(to one_shard)" "$(to best_effort)" "$(to by_hand)" "$(of 3)" "$(of 4)" "$(of 6)" \
+    "$([ $name = by_hand ] && echo - || of 5)"
 done
 total=$(sql bank -e "SELECT (SELECT SUM(balance) FROM account) + (SELECT SUM(balance) FROM guarded)")
 [ "$total" = 40000000 ] || { echo "money was made or lost: $total"; exit 1; }

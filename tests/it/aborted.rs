@@ -1,6 +1,7 @@
 //! Transactions whose home refuses to commit when the other shard has done its part: what others see
 //! meanwhile, and what is left afterwards.
 
+mod all_clear;
 mod anomalies;
 mod cascades;
 mod foreign_keys;

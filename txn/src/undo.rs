@@ -9,6 +9,7 @@
 //! Most of it is text and decisions: [`UndoTable`] writes the definitions, [`Compensation`] says what to
 //! run next and reads the answers; [`setup`] and [`driver`] do the I/O.
 
+mod all_clear;
 mod assigned;
 mod bulk;
 mod column;

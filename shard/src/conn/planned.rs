@@ -60,6 +60,13 @@ impl Prefixes {
         self.has_semicolon |= statement.contains(';');
     }
 
+    fn pop(&mut self) {
+        self.effects.pop();
+        self.ends.pop();
+        let end = self.ends.last().map_or(0, |end| end + SEPARATOR.len());
+        self.text.truncate(end);
+    }
+
     fn clear(&mut self) {
         self.text.clear();
         self.ends.clear();
@@ -132,6 +139,16 @@ impl ServerConn {
     /// Plans a statement ahead of the next request, behind those of its section.
     pub(crate) fn plan(&mut self, section: Section, statement: &str, effect: Effect) {
         self.planned.sections[section as usize].push(statement, effect);
+    }
+
+    /// Forgets the last statement of a section if it is the one that has changes kept, and gives its number.
+    pub(crate) fn unplan_kept(&mut self, section: Section) -> Option<Rc<str>> {
+        let prefixes = &mut self.planned.sections[section as usize];
+        let Some(Effect::Kept(gid)) = prefixes.effects.last().cloned() else {
+            return None;
+        };
+        prefixes.pop();
+        Some(gid)
     }
 
     /// Forgets what was planned in a section and not sent.

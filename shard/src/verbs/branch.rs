@@ -47,22 +47,24 @@ impl ServerConn {
             let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
                         SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
                         LIMIT 1 INTO @shardwright_snapshot";
-            self.plan_as_committer(Section::Transaction, read);
+            self.plan_as_committer(Section::Transaction, read, None);
         }
         for name in savepoints {
             self.plan_transaction_savepoint(name);
         }
     }
 
-    /// Plans a statement on the proxy's own tables.
-    pub(super) fn plan_as_committer(&mut self, section: Section, sql: &str) {
-        let on = format!("SET ROLE {COMMIT_ROLE}");
-        let all = match self.has_roles {
-            true => vec![on.as_str(), sql, "SET ROLE NONE"],
-            false => vec![sql],
-        };
-        all.iter()
-            .for_each(|sql| self.plan(section, sql, Effect::Done));
+    /// Plans a statement on the proxy's own tables, and `then` an assignment, which only MariaDB takes there.
+    pub(super) fn plan_as_committer(&mut self, section: Section, sql: &str, then: Option<&str>) {
+        if self.has_roles {
+            self.plan(section, &format!("SET ROLE {COMMIT_ROLE}"), Effect::Done);
+        }
+        self.plan(section, sql, Effect::Done);
+        let off = self.has_roles.then_some("ROLE NONE");
+        let behind: Vec<&str> = off.into_iter().chain(then).collect();
+        if !behind.is_empty() {
+            self.plan(section, &format!("SET {}", behind.join(", ")), Effect::Done);
+        }
     }
 
     /// Sends what prepares the branch, without waiting for the answer.
@@ -101,7 +103,7 @@ impl ServerConn {
     pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
         self.unplan_all();
         let decision = decision(gid, "committed");
-        self.plan_as_committer(Section::Request, &decision);
+        self.plan_as_committer(Section::Request, &decision, None);
         self.put_commit().await?;
         self.flush().await
     }

@@ -7,8 +7,8 @@ use crate::error::ShardError;
 use crate::verbs::transaction::{Begin, NextTransaction};
 use std::rc::Rc;
 
-/// Ends the keeping of images.
-const KEEP_NO_MORE: &str = "SET @shardwright_gid = NULL";
+/// The assignment that ends the keeping of images.
+const KEEP_NO_MORE: &str = "@shardwright_gid = NULL";
 
 /// How a branch that is not the home of its transaction can wait for the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,17 +43,29 @@ impl ServerConn {
         savepoints: &[String],
     ) {
         self.plan_transaction(next, Some(begin), savepoints);
+        self.plan_to_keep(gid.clone(), false);
+    }
+
+    fn plan_to_keep(&mut self, gid: Rc<str>, amounts: bool) {
         // Whatever the connection's last transaction did; what is planned next counts from here.
-        self.amounts = false;
-        let keep = format!("SET @shardwright_gid = X'{gid}', @shardwright_relative = NULL");
-        self.plan(Section::Transaction, &keep, Effect::Kept(gid.clone()));
+        self.amounts = amounts;
+        let relative = u8::from(amounts);
+        let keep = format!("SET @shardwright_gid = X'{gid}', @shardwright_relative = {relative}");
+        self.plan(Section::Transaction, &keep, Effect::Kept(gid));
     }
 
     /// Plans that the next changes are noted as such by an amount, or not any more.
     pub fn plan_amounts(&mut self, amounts: bool) {
-        if self.amounts != amounts {
-            let sql = format!("SET @shardwright_relative = {}", u8::from(amounts));
-            self.plan(Section::Request, &sql, Effect::Amounts(amounts));
+        if self.amounts == amounts {
+            return;
+        }
+        // Each statement of a packet costs its server a send of its own.
+        match self.unplan_kept(Section::Transaction) {
+            Some(gid) => self.plan_to_keep(gid, amounts),
+            None => {
+                let sql = format!("SET @shardwright_relative = {}", u8::from(amounts));
+                self.plan(Section::Request, &sql, Effect::Amounts(amounts));
+            }
         }
     }
 
@@ -85,13 +97,13 @@ impl ServerConn {
     /// Queues a COMMIT that leaves word that it may be undone.
     pub(super) async fn put_provisional_commit(&mut self, gid: &str) -> Result<(), ShardError> {
         let note = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{gid}')");
-        self.plan_as_committer(Section::Request, &note);
-        self.plan_to_keep_no_more();
+        self.plan_as_committer(Section::Request, &note, Some(KEEP_NO_MORE));
         self.put_query(b"COMMIT").await
     }
 
     /// Plans that what comes later is not kept: the connection may serve somebody else then.
     pub(super) fn plan_to_keep_no_more(&mut self) {
-        self.plan(Section::Request, KEEP_NO_MORE, Effect::Done);
+        let sql = format!("SET {KEEP_NO_MORE}");
+        self.plan(Section::Request, &sql, Effect::Done);
     }
 }

@@ -3,7 +3,8 @@
 
 use super::driver::{self, connect};
 use super::name::undo_table;
-use super::{marks, needed};
+use super::setup::has_undo_tables;
+use super::{all_clear, marks, needed};
 use crate::Gid;
 use catalog::{ShardId, TableName};
 use futures_util::StreamExt;
@@ -57,6 +58,8 @@ struct Batch {
 struct Lane {
     new: Mutex<Batch>,
     has_work: Notify,
+    /// The shard has tables with images.
+    has_images: Notify,
 }
 
 /// Branches whose images are not needed any more.
@@ -72,13 +75,18 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl FinishedBranches {
-    /// Adds one.
-    pub fn add(&self, branch: Finished) {
+    fn lane(&self, shard: ShardId) -> Arc<Lane> {
         let mut lanes = locked(&self.lanes);
-        let lane = lanes.entry(branch.shard).or_insert_with(|| {
+        let lane = lanes.entry(shard).or_insert_with(|| {
             self.has_new_lane.notify_one();
             Arc::default()
         });
+        lane.clone()
+    }
+
+    /// Adds one.
+    pub fn add(&self, branch: Finished) {
+        let lane = self.lane(branch.shard);
         let mut new = locked(&lane.new);
         if new.gids.len() < WAITING_MAX {
             new.gids.push(branch.gid.bytes());
@@ -111,18 +119,22 @@ impl FinishedBranches {
                 }
             }
         };
-        tokio::join!(serve, self.sweep(shards));
+        tokio::join!(serve, self.sweep(shards, meta));
     }
 
-    async fn sweep(&self, shards: &ShardDirectory) {
+    async fn sweep(&self, shards: &ShardDirectory, meta: &dyn MetaService) {
         let mut swept = Instant::now();
         loop {
             let until = SWEEP_EVERY.saturating_sub(swept.elapsed());
             let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
             let is_due = swept.elapsed() >= SWEEP_EVERY;
-            for handle in shards.all().values().filter(|h| !h.health.is_down()) {
-                if let Err(error) = sweep(handle.strongest(), is_due).await {
-                    tracing::debug!(%error, "abandoned marks and images stay");
+            for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
+                let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
+                match (sweep(handle.strongest(), is_due).await, shard) {
+                    // The proxy that has made them may be gone.
+                    (Ok(true), Some(shard)) => self.lane(shard).has_images.notify_one(),
+                    (Ok(_), _) => {}
+                    (Err(error), _) => tracing::debug!(%error, "abandoned marks and images stay"),
                 }
             }
             if is_due {
@@ -157,7 +169,8 @@ impl<'a> Finisher<'a> {
     }
 
     async fn run(&self) {
-        tokio::join!(self.give_word(), self.forget());
+        let all_clear = all_clear::driver::run(self.login, &self.lane.has_images);
+        tokio::join!(self.give_word(), self.forget(), all_clear);
     }
 
     /// Does something over a connection that stays until it fails.
@@ -206,6 +219,7 @@ impl<'a> Finisher<'a> {
             told.gids.extend(new.gids);
             told.tables.extend(new.tables);
             self.has_told.notify_one();
+            self.lane.has_images.notify_one();
         }
     }
 
@@ -257,14 +271,15 @@ async fn forget(
     Ok(left)
 }
 
-async fn sweep(login: &Login, images_too: bool) -> Result<(), ShardError> {
+/// True if the shard has tables with images afterwards.
+async fn sweep(login: &Login, images_too: bool) -> Result<bool, ShardError> {
     let mut conn = connect(login).await?;
     marks::sweep(&mut conn).await?;
-    if !images_too {
-        return Ok(());
+    if images_too {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
+        driver::forget_abandoned(&mut conn, before.bytes()).await?;
+        needed::remove_unneeded(&mut conn).await?;
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
-    driver::forget_abandoned(&mut conn, before.bytes()).await?;
-    needed::remove_unneeded(&mut conn).await
+    has_undo_tables(&mut conn).await
 }

@@ -92,10 +92,12 @@ impl UndoTable {
         let (guard, step) = (self.guard_name(), u16::MAX / POSTS + 1);
         let posts = (0..POSTS).map(|n| format!("(x'{:04x}')", n * step));
         let posts = posts.collect::<Vec<_>>().join(", ");
+        let comment = self.all_clear.as_ref().map(|clear| clear.comment());
         [
             format!(
                 "CREATE TABLE IF NOT EXISTS {guard} (mark BINARY(16) NOT NULL PRIMARY KEY, \
-                 gid BINARY(16) NULL, KEY gid (gid)) ENGINE=InnoDB"
+                 gid BINARY(16) NULL, KEY gid (gid)) ENGINE=InnoDB COMMENT='{}'",
+                comment.unwrap_or_default()
             ),
             format!("INSERT IGNORE INTO {guard} (mark) VALUES {posts}"),
         ]
@@ -124,6 +126,14 @@ impl UndoTable {
             self.guarded.iter().enumerate().map(of_key).collect()
         };
         unless_undoing(with, has_snapshot_isolation)
+    }
+
+    /// What a trigger behind an event does for the guard, for writers that do not have the all-clear.
+    pub(super) fn unless_clear(&self, guard: String) -> String {
+        match &self.all_clear {
+            Some(clear) => clear.unless_given(&guard),
+            None => guard,
+        }
     }
 
     /// Waits for whoever has left a mark, then leaves one or none. It is looked for by an INSERT: a plain
@@ -164,21 +174,31 @@ pub(super) fn unless_undoing(
 }
 
 /// Waits until the transaction in the variable `holder` stays, or fails. It counts in `waited_ms`.
+pub(super) fn wait_for_word() -> String {
+    let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
+    let [no_word, is_undone] = [
+        format!("IS_FREE_LOCK({stays})"),
+        format!("NOT IS_FREE_LOCK({is_undone})"),
+    ];
+    wait_while(&no_word, &is_undone, "SLEEP(0.001)")
+}
+
+/// Waits while a condition holds, and fails if that is `in_vain` or takes long. `pause` is an expression that
+/// takes a millisecond and is 0.
 ///
 /// A handler in a function or trigger could swallow a SIGNAL, and the write would stay. So for clients of the
 /// proxies, whose connections track their state, and for events the statement kills itself, with an error
 /// by which the proxy knows why (decision 41).
-pub(super) fn wait_for_word() -> String {
-    let [stays, is_undone] = [marks::STAYS, marks::UNDONE].map(|w| marks::word(w, "holder"));
+pub(super) fn wait_while(condition: &str, in_vain: &str, pause: &str) -> String {
     let error = ClientError::from(TransactionError::RowInDoubt);
     let (code, text) = (error.code(), quote_string(&error.to_string(), false));
     format!(
-        "WHILE IS_FREE_LOCK({stays}) DO \
-         IF waited_ms >= {WAIT_MS} OR NOT IS_FREE_LOCK({is_undone}) THEN \
+        "WHILE {condition} DO \
+         IF waited_ms >= {WAIT_MS} OR {in_vain} THEN \
          IF @@session_track_state_change OR USER() LIKE 'event_scheduler@%' THEN \
          {KILL} CONNECTION_ID() + 0 * COALESCE(IS_FREE_LOCK(RPAD({text}, {NO_NAME_CHARS}, ' ')), 0); END IF; \
          SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; \
-         SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; ",
+         SET waited_ms = waited_ms + 1 + {pause}; END WHILE; ",
         code.sqlstate, code.number
     )
 }

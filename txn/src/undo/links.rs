@@ -108,7 +108,8 @@ impl UndoTable {
                 let steps = bodies(head).remove(&(on, event));
                 steps.into_iter().flatten().collect()
             };
-            let body = bulk::refusal(event) + &unless_undoing(with, has_snapshot_isolation);
+            let guard = self.unless_clear(unless_undoing(with, has_snapshot_isolation));
+            let body = bulk::refusal(event) + &guard;
             self.link_trigger(&format!("AFTER {event}"), on, &body)
         };
         bodies("").into_keys().map(trigger).collect()

@@ -32,7 +32,8 @@ pub(super) async fn give_word(
     what: &str,
     (of, no_more): (&[[u8; 16]], &[[u8; 16]]),
 ) -> Result<(), ShardError> {
-    let name = |gid| word(what, &literal(gid));
+    // Written out: a server takes longer to read the functions than to take the lock.
+    let name = |gid: &[u8; 16]| format!("'shardwright_{what}_{:032X}'", u128::from_be_bytes(*gid));
     let given = of.iter().map(|gid| format!("GET_LOCK({}, 0)", name(gid)));
     let ended = no_more.iter().map(|g| format!("RELEASE_LOCK({})", name(g)));
     // With nothing to say, the connection is kept alive.

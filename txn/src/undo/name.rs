@@ -21,6 +21,9 @@ pub(super) const DEFINER: &str = "`shardwright_undo`@`shardwright_undo`";
 /// What it may do with a guard table.
 pub(super) const ON_GUARD: &str = "SELECT, INSERT, UPDATE, DELETE";
 
+/// A table with images has a trigger behind each of these.
+pub(super) const EVENTS: [&str; 3] = ["insert", "update", "delete"];
+
 /// What names of undo tables and triggers begin with.
 const PREFIX: &str = "shardwright_undo_";
 

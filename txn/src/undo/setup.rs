@@ -1,9 +1,12 @@
 //! Makes and drops undo tables and their triggers on a shard. All of it may be interrupted anywhere, and
 //! begun by several proxies at once.
 
+use super::all_clear::AllClear;
 use super::assigned::AROUND;
 use super::guard::KILL;
-use super::name::{PROVISIONAL, SCHEMA, guard_table, of_table, revoke_beside, trigger, undo_table};
+use super::name::{
+    EVENTS, PROVISIONAL, SCHEMA, guard_table, of_table, revoke_beside, trigger, undo_table,
+};
 use super::{Cascade, IsAtRest, NotUndoable, Surroundings, UndoTable, needed, related};
 use catalog::TableName;
 use shard::account::lock_name;
@@ -19,7 +22,6 @@ const LOCK_S: u32 = 5;
 const CHECKS_PER_S: u32 = 10;
 /// It gives way when the holder has waited so long for the table: well before that one gives up.
 const GIVE_WAY_MS: u32 = 200;
-const EVENTS: [&str; 3] = ["insert", "update", "delete"];
 
 /// How it ended that images of a table's rows were to be kept, or not any more.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,11 +98,15 @@ async fn make(
     table: &TableName,
     is_at_rest: IsAtRest<'_>,
 ) -> Result<Kept, ShardError> {
-    let undo = match read(conn, table).await? {
+    let mut undo = match read(conn, table).await? {
         None => return Ok(Kept::Missing),
         Some(Err(why)) => return Ok(Kept::Never(why)),
         Some(Ok(undo)) => undo,
     };
+    let fits = comment(conn, table).await? == Some(undo.comment());
+    // A guard that an earlier version made stays without, until it is not needed any more.
+    let noted = noted_all_clear(conn, &undo).await?;
+    undo.all_clear = noted.or_else(|| AllClear::new().filter(|_| !fits));
     let there = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
     let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'").await?;
     let wanted = undo.triggers(!isolation.is_empty());
@@ -108,7 +114,6 @@ async fn make(
         Ok(triggers) => triggers,
         Err(why) => return Ok(Kept::Never(why)),
     };
-    let fits = comment(conn, table).await? == Some(undo.comment());
     // An earlier version made triggers without a guard, or with one that could be passed.
     let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
     if fits && wanted.iter().all(|(name, _)| is_current(name)) {
@@ -366,13 +371,30 @@ async fn comment(conn: &mut ServerConn, table: &TableName) -> Result<Option<Stri
     Ok(found.map(|(_, comment)| comment))
 }
 
+async fn noted_all_clear(
+    conn: &mut ServerConn,
+    undo: &UndoTable,
+) -> Result<Option<AllClear>, ShardError> {
+    let (all, name) = (sys_tables(conn, "guard").await?, undo.guard_name());
+    let found = all.into_iter().find(|(t, _)| *t == name);
+    Ok(found.and_then(|(_, comment)| AllClear::noted(&comment)))
+}
+
 /// All undo tables of a shard, and what is noted at them.
 pub(super) async fn undo_tables(
     conn: &mut ServerConn,
 ) -> Result<Vec<(String, String)>, ShardError> {
+    sys_tables(conn, "undo").await
+}
+
+/// The same for the tables of a kind, `undo` or `guard`.
+pub(super) async fn sys_tables(
+    conn: &mut ServerConn,
+    kind: &str,
+) -> Result<Vec<(String, String)>, ShardError> {
     let sql = format!(
         "SELECT CONCAT('{SCHEMA}.', TABLE_NAME), TABLE_COMMENT FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA = '{SCHEMA}' AND TABLE_NAME LIKE 'undo\\_%'"
+         WHERE TABLE_SCHEMA = '{SCHEMA}' AND TABLE_NAME LIKE '{kind}\\_%'"
     );
     let rows = texts(conn, &sql).await?.into_iter();
     let pair = |row: Vec<String>| <[String; 2]>::try_from(row).ok().map(|[a, b]| (a, b));

@@ -1,5 +1,6 @@
 //! The undo table of a table, and whether there can be one.
 
+use super::all_clear::AllClear;
 use super::assigned::Assigned;
 use super::column;
 use super::guard::GuardedKey;
@@ -52,6 +53,8 @@ pub struct UndoTable {
     pub(super) cascades: Vec<Cascade>,
     /// What the table's own triggers assign.
     pub(super) assigned: Vec<Assigned>,
+    /// By which its triggers leave the guard out; known only where they are made.
+    pub(super) all_clear: Option<AllClear>,
 }
 
 impl UndoTable {
@@ -93,6 +96,7 @@ impl UndoTable {
             columns,
             cascades: around.cascades.clone(),
             assigned,
+            all_clear: None,
         })
     }
 

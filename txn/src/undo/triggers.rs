@@ -22,14 +22,14 @@ impl UndoTable {
     pub fn triggers(&self, has_snapshot_isolation: bool) -> Vec<(String, String)> {
         let keeping = EVENTS.map(|(event, images)| {
             let name = name::trigger(&self.table, event);
+            let guard = self.guard(event, has_snapshot_isolation);
             let sql = format!(
                 "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW \
-                 BEGIN {}{}{}; END",
+                 BEGIN {}{}END",
                 quote_qualified(&self.table.database, &name),
                 quote_qualified(&self.table.database, &self.table.table),
                 bulk::refusal(event),
-                self.guard(event, has_snapshot_isolation),
-                self.keep(event, images)
+                self.unless_clear(guard + &self.keep(event, images))
             );
             (name, sql)
         });
@@ -65,10 +65,12 @@ impl UndoTable {
             format!("({GID}, seq, '{op}', {RELATIVE} IS TRUE{values})")
         };
         let rows: Vec<String> = images.iter().map(row).collect();
+        let end_all_clear = self.all_clear.as_ref().map(|clear| clear.end());
         format!(
-            "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}\
-             IF {MAY_BULK} THEN {CHECKS_ON}END IF; INSERT INTO {} VALUES {}; END; END IF",
+            "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}{}\
+             IF {MAY_BULK} THEN {CHECKS_ON}END IF; INSERT INTO {} VALUES {}; END; END IF; ",
             self.refuse(event),
+            end_all_clear.unwrap_or_default(),
             self.name(),
             rows.join(", ")
         )
