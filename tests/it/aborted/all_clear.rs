@@ -78,7 +78,7 @@ impl Second {
         false
     }
 
-    /// Until statements insert so many rows, their triggers' included. Between two rounds there is no all-clear.
+    /// Until statements insert so many rows, their triggers' included. Between rounds there is no all-clear.
     async fn until_inserting(&mut self, statements: &[&str], rows: u64) {
         let count = "SHOW SESSION STATUS LIKE 'Handler_write'";
         let mut seen = Vec::new();
@@ -162,6 +162,73 @@ async fn a_trigger_of_an_earlier_version_keeps_it_away(cluster: &Cluster) {
     assert!(!second.is_given_next().await);
 }
 
+async fn a_child_has_no_fences_until_its_parent_is_new(cluster: &Cluster) {
+    let [mut a, _] = two_sessions_at(cluster, "compensating").await;
+    let mut second = Second::of(cluster, &mut a).await;
+    for table in [
+        "parent (id INT PRIMARY KEY)",
+        "child (p INT, FOREIGN KEY (p) REFERENCES parent (id))",
+    ] {
+        let create = format!("CREATE TABLE {table} SHARD BY SINGLE ON s2");
+        run(&mut a, &[&create]).await;
+    }
+    let [old, new] = [1, 7].map(|id| format!("INSERT INTO parent VALUES ({id})"));
+    let [of_old, of_new] = [1, 7].map(|id| format!("INSERT INTO child VALUES ({id})"));
+    run(&mut a, &[BOTH[0], BOTH[1], &old, "COMMIT"]).await;
+    second.until_inserting(&[&of_old], 1).await;
+    run(&mut a, &[BOTH[0], BOTH[1], &new]).await;
+    second.until_inserting(&[&of_old], 3).await;
+    // Home's decision waits for this one, so the new parent is committed and in doubt.
+    let gid: Option<String> = a.query_first("SELECT @@shardwright_gid").await.unwrap();
+    let veto = format!(
+        "INSERT INTO shardwright_sys.branch (gid, state) VALUES (X'{}', 'aborted')",
+        gid.unwrap()
+    );
+    let mut home = connect(servers_of(cluster, 2)[0].port).await;
+    run(&mut home, &["BEGIN", &veto]).await;
+    let (error, ()) = tokio::join!(error_of(&mut a, "COMMIT"), async {
+        comes_to(&mut second.conn, "SELECT MAX(id) FROM parent", 7).await;
+        let (code, text) = error_of(&mut second.conn, &of_new).await;
+        assert!(code == 1205 && text.contains("in doubt"), "{text}");
+        run(&mut home, &["COMMIT"]).await;
+    });
+    assert_eq!(error.0, 1213, "{error:?}");
+    second.until_inserting(&[&of_old], 1).await;
+}
+
+async fn a_mark_that_is_taken_back_leaves_no_gap_locked(cluster: &Cluster) {
+    let (mut a, mut second) = two_tables(cluster).await;
+    let guard = guard_table(&mut second.conn, "t").await;
+    let mut other = second.another().await;
+    second.until("t", true).await;
+    let leave = format!("SET @shardwright_gid = {GID}");
+    // Back at its very beginning a transaction gives up all locks.
+    let before = format!("INSERT INTO {guard} VALUES (x'0001', NULL)");
+    let all = [&leave, "BEGIN", &before, "SAVEPOINT s", BOTH[2]];
+    run(&mut other, &all).await;
+    assert!(!second.is_given_next().await);
+    run(&mut other, &["ROLLBACK TO s"]).await;
+    let (no_wait, insert) = (
+        "SET innodb_lock_wait_timeout = 1",
+        "INSERT INTO t VALUES (20, 0)",
+    );
+    run(&mut a, &[no_wait, BOTH[0], BOTH[1], insert, "COMMIT"]).await;
+}
+
+async fn a_server_that_is_read_only_gives_none(cluster: &Cluster) {
+    let (_, mut second) = two_tables(cluster).await;
+    second.until("t", true).await;
+    run(&mut second.conn, &["SET GLOBAL read_only = 1"]).await;
+    let rounds = "SELECT CAST(VARIABLE_VALUE AS SIGNED) FROM information_schema.GLOBAL_STATUS \
+                  WHERE VARIABLE_NAME = 'COM_COMPOUND_SQL'";
+    let before: i64 = second.conn.query_first(rounds).await.unwrap().unwrap();
+    let later = format!("SELECT ({rounds}) >= {before} + 2");
+    comes_to(&mut second.conn, &later, 1).await;
+    assert!(!second.is_given("t").await);
+    run(&mut second.conn, &["SET GLOBAL read_only = 0"]).await;
+    second.until("t", true).await;
+}
+
 #[tokio::test]
 async fn the_guard_is_left_out_while_there_are_no_marks() {
     let cluster = Cluster::start("all-clear", 2, &[]);
@@ -169,5 +236,8 @@ async fn the_guard_is_left_out_while_there_are_no_marks() {
     a_mark_counts_while_an_undo_may_bring_it_back(&cluster).await;
     nothing_is_changed_beside_a_home_under_the_all_clear(&cluster).await;
     a_trigger_of_an_earlier_version_keeps_it_away(&cluster).await;
+    a_child_has_no_fences_until_its_parent_is_new(&cluster).await;
+    a_mark_that_is_taken_back_leaves_no_gap_locked(&cluster).await;
+    a_server_that_is_read_only_gives_none(&cluster).await;
     cluster.stop();
 }

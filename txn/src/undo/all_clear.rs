@@ -1,5 +1,5 @@
-//! The *all-clear* of a table: a named lock that says that its guard table has no marks, and that none will be
-//! committed while the lock is held. Writers then leave the guard out (decision 44).
+//! The *all-clear* of a table: a named lock that says that its guard table has no marks, and that none will
+//! be committed while the lock is held. Writers then leave the guard out (decision 44).
 //!
 //! One statement on the shard checks for marks, takes the lock and lets go of it, so a proxy that is frozen
 //! holds nothing. A transaction beside its home leaves its mark first and asks for the lock's end afterwards;
@@ -20,6 +20,8 @@ const DIGITS: usize = 32;
 const MARKS_COMING: &str = "'shardwright_marks_coming'";
 /// How often the statement that gives the all-clear checks for that.
 const CHECK_EVERY_MS: u32 = 4;
+/// A replica gets marks by no trigger, and may be promoted. The variable is a number or a word, by version.
+const IS_WRITTEN_TO: &str = "CONCAT(@@read_only) IN ('0', 'OFF')";
 
 /// The names of a table's locks. Clients can take named locks too, so these have a secret in them, which is
 /// noted at the guard table and written into the triggers.
@@ -75,12 +77,12 @@ impl AllClear {
         format!("BEGIN DECLARE waited_ms INT DEFAULT 0; {wait}END; ")
     }
 
-    /// Takes the lock if `guard` has no marks. The read locks and does not wait, so it fails at a mark that is
-    /// not committed yet, and at one that an undo has deleted and may bring back.
+    /// Takes the lock if `guard` has no marks. The read locks and does not wait, so it fails at a mark that
+    /// is not committed yet, and at one that an undo has deleted and may bring back.
     fn give(&self, guard: &str) -> String {
         let (checking, given) = (self.checking(), self.given());
         format!(
-            "IF GET_LOCK({checking}, 0) THEN BEGIN \
+            "IF {IS_WRITTEN_TO} AND GET_LOCK({checking}, 0) THEN BEGIN \
              DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; \
              DECLARE EXIT HANDLER FOR NOT FOUND DO GET_LOCK({given}, 0); \
              SELECT 1 INTO marked {} LOCK IN SHARE MODE; END; \
@@ -104,7 +106,7 @@ fn give_all(guards: &[(String, AllClear)], held: Duration) -> String {
     let end: Vec<String> = guards.iter().map(end).collect();
     format!(
         "BEGIN NOT ATOMIC DECLARE marked, held_ms INT DEFAULT 0; {give}\
-         WHILE held_ms < {held_ms} AND IS_FREE_LOCK({MARKS_COMING}) DO \
+         WHILE held_ms < {held_ms} AND IS_FREE_LOCK({MARKS_COMING}) AND {IS_WRITTEN_TO} DO \
          SET held_ms = held_ms + {CHECK_EVERY_MS} + SLEEP({CHECK_EVERY_MS}e-3); END WHILE; \
          DO {}; END",
         end.join(", ")

@@ -33,6 +33,9 @@ const SEARCH_S: f32 = 0.05;
 /// It waits for no lock, and is no slow query to its server.
 const SETTINGS: &str = "SET SESSION innodb_lock_wait_timeout = 0, lock_wait_timeout = 0, autocommit = 1, \
                         max_statement_time = 0, long_query_time = 60";
+/// So the search for a mark finds those of open transactions, and the read that locks seldom comes to one. If
+/// such a mark is taken back afterwards, its transaction keeps the gap locked in which others leave theirs.
+const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
 
 /// Runs for as long as the proxy does. `has_images` says that the shard has tables with images.
 pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>, has_images: &Notify) {
@@ -61,6 +64,7 @@ async fn term(login: &Login) -> Result<bool, ShardError> {
         return Ok(false);
     }
     conn.run(SETTINGS).await?;
+    conn.run(ISOLATION).await?;
     while began.elapsed() < TERM {
         let asked = Instant::now();
         let images = undo_tables(&mut conn).await?;
