@@ -41,14 +41,9 @@ pub struct Changing {
 impl Changing {
     /// The temporary table that keeps the rows as they were.
     pub fn before(&self) -> TableName {
-        let name = &self.table.name;
-        let mut table = format!("__shardwright_before_{}", name.table);
-        // A name has 64 characters at most; two tables that begin alike differ by their length.
-        if table.chars().count() > 60 {
-            let len = name.table.len();
-            table = table.chars().take(56).collect::<String>() + &len.to_string();
-        }
-        TableName::new(&name.database, table)
+        // By its number: its name may leave no room for more.
+        let table = format!("__shardwright_before_{}", self.table.id.0);
+        TableName::new(&self.table.name.database, table)
     }
 
     /// What follows its name in CREATE TEMPORARY TABLE.
