@@ -14,11 +14,16 @@ const OF_VALUES: [RangeInclusive<u16>; 6] = [
     3854..=3854,
 ];
 
+/// ER_NO_DB_ERROR. A server that lacks a built-in function takes it for a stored one, and rows are read on
+/// connections without a database.
+const NO_DATABASE: u16 = 1046;
+
 /// True for an error of an expression, which ends its statement and nothing else.
 pub(super) fn is_about_values(stop: &Stop) -> bool {
     let Stop::Server(err) = stop else {
         return false;
     };
     matches!(&err.sqlstate[..], [b'2', b'2', ..] | [b'4', b'2', ..])
+        || err.code == NO_DATABASE
         || OF_VALUES.iter().any(|codes| codes.contains(&err.code))
 }
