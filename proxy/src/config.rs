@@ -146,7 +146,8 @@ pub struct PoolConfig {
     pub connect_timeout_ms: u64,
     /// Time for a KILL to be done on a shard.
     pub kill_timeout_ms: u64,
-    /// How long a COMMIT, or a part of a statement that writes several shards, may go on after KILL QUERY.
+    /// How long a COMMIT, or a part of a statement that writes several shards or copies their rows, may go on
+    /// after KILL QUERY.
     pub kill_grace_ms: u64,
     /// Time for a shard to say that it is there before a COMMIT on several shards.
     pub ping_timeout_ms: u64,

@@ -3,6 +3,7 @@
 //! Commands (`command/`) and operators (`exec/`) are functions over the parts that they need; each statement
 //! ends in [`Session::end_statement`].
 
+mod after_steps;
 pub(crate) mod allowed;
 pub(crate) mod branch;
 pub(crate) mod branches;
@@ -21,6 +22,7 @@ pub(crate) mod outcome;
 pub(crate) mod settings;
 pub(crate) mod statement_end;
 pub(crate) mod statements;
+pub(crate) mod steps;
 mod stop;
 pub(crate) mod transaction;
 pub(crate) mod turns;

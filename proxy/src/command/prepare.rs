@@ -2,6 +2,7 @@
 
 use crate::command::execute::as_text;
 use crate::exec::bound::statement_key;
+use crate::exec::gather::definition::of_statement;
 use crate::exec::{self, Run, session_values};
 use crate::plans::CachedPlan;
 use crate::session::outcome::Conditions;
@@ -17,6 +18,9 @@ use wire::cached_columns::SentColumns;
 use wire::caps::MARIADB_CLIENT_CACHE_METADATA;
 use wire::column::ResultColumn;
 use wire::command::prepare::Prepared;
+
+/// ER_NO_SUCH_TABLE.
+const NO_SUCH_TABLE: u16 = 1146;
 
 /// Prepares a statement.
 pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
@@ -96,12 +100,33 @@ async fn definition(s: &mut Session, run: Run<'_>, of_now: bool) -> Result<Prepa
     let Some(shard) = shard_that_knows(s, run.catalog, plan, text, lexed)? else {
         return Ok(with_places(s, plan, lexed));
     };
-    if !plan.traits.of_session() {
-        return prepare_on(s, shard, text, plan, of_now).await;
-    }
     // The values of now have the types that the values of each execution will have.
-    let text = session_values::replace(s, text, &lexed.tokens);
-    prepare_on(s, shard, &text, plan, of_now).await
+    let replaced = plan.traits.of_session();
+    let replaced = replaced.then(|| session_values::replace(s, text, &lexed.tokens));
+    let text = replaced.as_deref().unwrap_or(text);
+    match prepare_on(s, shard, text, plan, of_now).await {
+        Err(Stop::Server(err)) if err.code == NO_SUCH_TABLE => {
+            let prepared = Box::pin(on_copies(s, run, text)).await?;
+            prepared.ok_or(Stop::Server(err))
+        }
+        prepared => prepared,
+    }
+}
+
+/// For single tables of different shards, which no server has together; `None` if it never runs on copies.
+async fn on_copies(s: &mut Session, run: Run<'_>, text: &[u8]) -> Result<Option<Prepared>, Stop> {
+    let Plan::Forward(f) = &run.plan.plan else {
+        return Ok(None);
+    };
+    let together = f.together.as_ref();
+    let Some((Ok(gather), staged)) = together.map(|t| (&t.gather, t.staged.as_ref())) else {
+        return Ok(None);
+    };
+    let route = gather.without_rows(&run.route_context(s))?;
+    // Idle connections go back before the session waits for others.
+    s.branches.release_idle();
+    let prepared = of_statement(s, run.catalog, (&route, staged), text);
+    Ok(Some(prepared.await?))
 }
 
 /// The definition of a statement that the proxy runs itself: it may take values, and gives no rows.

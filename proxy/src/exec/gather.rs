@@ -21,7 +21,7 @@ mod reduce;
 pub(super) mod request;
 pub(super) mod rows;
 pub(super) mod scratch;
-pub(super) mod select;
+pub(crate) mod select;
 pub(super) mod source;
 mod unshown;
 
@@ -29,6 +29,7 @@ use self::answer::answer;
 use self::scratch::Scratch;
 use super::Run;
 use super::all_or_nothing::all_or_nothing;
+use crate::session::steps::Steps;
 use crate::session::{Done, Session, Stop};
 use errors::SessionError;
 use router::plan::gather::GatherRoute;
@@ -68,20 +69,22 @@ async fn copy_rows(
     run: Run<'_>,
 ) -> Result<usize, Stop> {
     let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
-    let filled = within(limit, rows::copy(s, scratch, (route, None), run)).await;
+    let steps = s.branches.steps.clone();
+    let filled = within((limit, &steps), rows::copy(s, scratch, (route, None), run)).await;
     // The time may be over in the middle of an answer that is not for the client.
     Ok(filled.inspect_err(|_| s.io.rewind(mark))?.bytes)
 }
 
 /// Ends the copying at the session's limit of time: the server counts that of its own part alone.
 pub(super) async fn within<T>(
-    limit: Option<Duration>,
+    (limit, steps): (Option<Duration>, &Steps),
     work: impl Future<Output = Result<T, Stop>>,
 ) -> Result<T, Stop> {
     match limit {
         None => work.await,
-        Some(limit) => tokio::time::timeout(limit, work)
-            .await
-            .unwrap_or_else(|_| Err(SessionError::TimeLimit.into())),
+        Some(limit) => {
+            let late = || SessionError::TimeLimit.into();
+            steps.within(limit, late, work).await
+        }
     }
 }

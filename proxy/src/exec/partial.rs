@@ -2,6 +2,7 @@
 //! statement adds them up and finishes them: COALESCE(SUM(x), 0) moves a row of each shard, not all rows.
 
 use super::gather::definition::columns_of;
+use super::gather::fill::in_time;
 use super::gather::scratch::{Scratch, copying};
 use super::gather::{aggregates::aggregates, probe, within};
 use super::merge::Merged;
@@ -81,13 +82,15 @@ async fn filled(
         .settings
         .time_limit()
         .filter(|_| route.copies.is_some());
+    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
     let session = (&*s.worker, &s.client, &mut s.branches);
     // Each shard warns of what one server would warn of once.
     let filling = aggregates(session, scratch, (run.catalog, route, run.bound), time);
     let is_too_much =
         |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
-    let bytes = match unless_ended(&s.worker, &s.io, &s.client.info, within(limit, filling)).await?
-    {
+    let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client), thread, filling));
+    let done = within((limit, &steps), in_time((&s.worker, &steps), filling)).await;
+    let bytes = match s.branches.after_steps(&s.client, done).await {
         Err(Stop::Error(e)) if route.is_linked && is_too_much(&e) => None,
         filled => filled?,
     };

@@ -8,7 +8,6 @@ use super::gather::source::Sources;
 use super::isolation::isolation_level;
 use super::streams::ServerConns;
 use super::{Run, in_place, snapshot, write};
-use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
 use router::Forward;
 use router::args::ParamRef;
@@ -70,6 +69,7 @@ async fn text(
     run: Run<'_>,
 ) -> Result<Option<Vec<u8>>, Stop> {
     let time = write::common_time(s).filter(|_| run.plan.traits.clock);
+    let steps = s.branches.steps.clone();
     let sources = Sources::new(&s.worker, &s.client, &mut s.branches, (1, true));
     let mut sources = sources.for_client_text();
     let work = async {
@@ -81,7 +81,8 @@ async fn text(
         sources.close().await?;
         Ok::<_, Stop>(constants.into_iter().collect::<Option<Vec<String>>>())
     };
-    let constants = unless_ended(&s.worker, &s.io, &s.client.info, work).await??;
+    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
+    let constants = s.branches.after_steps(&s.client, done).await?;
     Ok(constants.and_then(|all| route.text(&run.route_context(s).args, &all)))
 }
 
@@ -138,11 +139,14 @@ async fn ask(
     }
     let (mut started, mut failed) = (Vec::new(), None);
     for &shard in &subquery.shards {
-        let conn = sources.conn(shard).await?;
-        if let Some(time) = time {
-            conn.plan_clock(time);
-        }
-        match start(conn, &subquery.select, (&subquery.params, run.bound)).await {
+        let starting = async {
+            let conn = sources.conn(shard).await?;
+            if let Some(time) = time {
+                conn.plan_clock(time);
+            }
+            start(conn, &subquery.select, (&subquery.params, run.bound)).await
+        };
+        match starting.await {
             Ok(rows) => started.push((shard, rows)),
             Err(stop) => {
                 failed = Some(stop);

@@ -194,6 +194,7 @@ async fn stand_ins(
     let staged = &route.staged;
     let copies = &route.copies;
     let mut filled = rows::copy(s, scratch, (copies, Some(staged)), run).await?;
+    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = async {
         for table in &staged.targets {
@@ -233,7 +234,8 @@ async fn stand_ins(
         changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
         Ok((filled.bytes, changing))
     };
-    unless_ended(worker, &s.io, &client.info, work).await?
+    let done = steps.wait((worker, &s.io, client), thread, work).await;
+    s.branches.after_steps(client, done).await
 }
 
 /// LOAD DATA LOCAL: the client's file goes to the server that has the stand-in.

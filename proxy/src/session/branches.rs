@@ -3,6 +3,7 @@
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
 use super::outcome::Outcome;
+use super::steps::Steps;
 use super::stop::{Stop, without_account};
 use super::transaction::Transaction;
 use crate::plans::MayChange;
@@ -46,6 +47,8 @@ pub(crate) struct Branches {
     pub image_bytes: u64,
     /// Watches a statement that reads and writes shards in several steps, until it ends.
     pub watch: Option<Watch>,
+    /// How such a statement is ended without losing its branches.
+    pub steps: Rc<Steps>,
     /// What the statement may change that runs.
     pub may_change: MayChange,
     /// A connection with locks of the session is gone: others may have them by now, so it must end.
@@ -165,6 +168,7 @@ impl Branches {
     /// Takes the open branches out; pinned connections without one stay.
     pub(crate) fn take_open(&mut self) -> Vec<Branch> {
         (self.changed, self.kept_bytes) = (0, 0);
+        self.steps.forget_branches();
         let mut open = Vec::new();
         for branch in std::mem::take(&mut self.list) {
             // One that a server has rolled back by itself has an end to come still.
@@ -515,6 +519,43 @@ impl Branches {
                 self.transaction = Transaction::Aborted;
             }
         }
+    }
+
+    /// After a statement has failed with `stop`. A deadlock ends the transaction on its shard; then it ends
+    /// on all of them, which the client must not miss.
+    pub(crate) async fn check_transaction(
+        &mut self,
+        client: &ClientState,
+        stop: &Stop,
+    ) -> Result<(), Stop> {
+        let open: Vec<ShardId> = self.iter().filter(|b| b.open).map(|b| b.shard).collect();
+        for shard in open {
+            // A savepoint may still wait to be sent, and is forgotten by the question that follows.
+            let confirmed = match self.held(shard)?.clean() {
+                Ok(conn) => conn.confirm().await,
+                // The question finds that out too.
+                Err(_) => Ok(()),
+            };
+            if let Err(e) = confirmed {
+                return Err(self.abort(e).await);
+            }
+            let autocommit = client.settings.autocommit;
+            self.check_after_error(shard, autocommit).await;
+            if self.get(shard).is_none_or(|b| !b.open) {
+                // This error says so, with the cause.
+                self.rollback_all().await;
+                let (code, cause) = match stop {
+                    Stop::Server(err) => (err.code, err.message.clone()),
+                    Stop::Error(error) => (error.code().number, error.to_string()),
+                    Stop::Gone => (0, String::new()),
+                };
+                return Err(match code {
+                    DEADLOCK => TransactionError::Deadlock.into(),
+                    _ => TransactionError::RolledBack { cause }.into(),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// The end of a statement: connections that nothing keeps go back, and if a branch was lost with the

@@ -16,9 +16,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 /// Between two KILLs of a statement that does not end.
-const KILL_AGAIN: Duration = Duration::from_millis(500);
+pub(super) const KILL_AGAIN: Duration = Duration::from_millis(500);
 
-fn grace(worker: &Worker) -> Duration {
+pub(super) fn grace(worker: &Worker) -> Duration {
     Duration::from_millis(worker.shared.pool.kill_grace_ms)
 }
 
@@ -69,6 +69,19 @@ pub(crate) fn unless_ended<'s, F: Future>(
     }
 }
 
+/// The same for what goes on after KILL QUERY.
+pub(super) fn unless_session_ends<'s, F: Future>(
+    worker: &'s Worker,
+    io: &'s ClientIo,
+    info: &'s SessionInfo,
+    work: F,
+) -> UnlessEnded<'s, F> {
+    UnlessEnded {
+        ends_with: EndsWith::Session,
+        ..unless_ended(worker, io, info, work)
+    }
+}
+
 /// The same for a COMMIT that is on its way: KILL QUERY cannot take it back, and whoever is told that it was
 /// interrupted does the work again. It gets a moment to end by itself.
 pub(crate) async fn unless_gone<T>(
@@ -80,10 +93,7 @@ pub(crate) async fn unless_gone<T>(
     let mut work = pin!(work);
     match unless_ended(worker, io, info, work.as_mut()).await {
         Err(Stop::Error(interrupted)) => {
-            let more = UnlessEnded {
-                ends_with: EndsWith::Session,
-                ..unless_ended(worker, io, info, work)
-            };
+            let more = unless_session_ends(worker, io, info, work);
             let more = tokio::time::timeout(grace(worker), more).await;
             more.unwrap_or(Err(Stop::Error(interrupted)))
         }

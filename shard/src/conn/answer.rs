@@ -121,6 +121,14 @@ impl ServerConn {
         self.unless_refused(answer)
     }
 
+    /// Runs a statement of the proxy's own ahead of what is planned, which waits for the next request.
+    pub(crate) async fn run_alone(&mut self, text: &str) -> Result<ServerAnswer, ShardError> {
+        let planned = std::mem::take(&mut self.planned);
+        let answer = self.run_own(text).await;
+        self.planned = planned;
+        answer
+    }
+
     /// The answer to a statement that was queued with [`ServerConn::query`]; an ERR packet is an error.
     pub async fn answered(&mut self) -> Result<ServerAnswer, ShardError> {
         let answer = self.own_answer(Expect::Result).await?;

@@ -15,9 +15,9 @@ impl ServerConn {
     }
 
     /// Behind a statement that was to be ended: if it was done by then, the KILL ends this one instead of
-    /// the next.
+    /// the next. What is planned stays so: nothing of it may be hit.
     pub async fn take_late_kill(&mut self) -> Result<(), ShardError> {
-        match self.run("DO 0").await {
+        match self.run_alone("DO 0").await {
             Err(ShardError::Server { .. }) => Ok(()),
             other => other.map(drop),
         }

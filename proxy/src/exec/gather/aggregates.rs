@@ -1,7 +1,7 @@
 //! Copies of what shards have aggregated.
 
 use super::copying::{Copying, Locking, Progress, reads_of};
-use super::fill::{Budget, from_shards, in_time};
+use super::fill::{Budget, from_shards};
 use super::scratch::Scratch;
 use super::select::Selected;
 use super::source::Sources;
@@ -43,7 +43,7 @@ pub(in crate::exec) async fn aggregates(
             };
             let batch = Batch::new(&part.table, &part.columns);
             if from_shards(&mut sources, scratch, batch, (query, bound), &mut budget).await? > 0 {
-                return Ok(false);
+                return Ok::<_, Stop>(false);
             }
         }
         if let Some(rest) = &route.copies {
@@ -54,7 +54,7 @@ pub(in crate::exec) async fn aggregates(
         }
         Ok(true)
     };
-    let is_quiet = in_time(worker, work).await?;
+    let is_quiet = work.await?;
     match is_quiet {
         true => sources.close().await?,
         false => sources.abandon().await,

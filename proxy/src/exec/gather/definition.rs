@@ -1,18 +1,23 @@
-//! What a table looks like that is made from a query: a server makes it from tables without rows.
+//! What a table looks like that is made from a query, and what a statement takes and gives whose tables no
+//! shard has together: a server finds that out on tables without rows.
 
 use super::constants;
-use super::fill::stand_ins;
+use super::fill::{create_of, stand_ins, target_of};
 use super::scratch::Scratch;
 use super::source::Sources;
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Catalog, TableName};
+use router::plan::ddl::steps::shards_of;
+use router::plan::gather::GatherRoute;
 use router::plan::gather::gather_of;
+use router::plan::staged::{Staged, StagedEffect};
 use router::{Refusal, RouteContext, SessionFacts, Traits};
 use shard::{ServerConn, ShardError};
 use sql::Lexed;
 use sql::ident::quote_names;
 use wire::column::ResultColumn;
+use wire::command::prepare::Prepared;
 use wire::reply::ErrPacket;
 
 /// What stands behind the table's name in SHOW CREATE TABLE once `create` has made it as a temporary one, and
@@ -66,6 +71,48 @@ pub(crate) async fn of_query(
     let done = unless_ended(worker, &s.io, &client.info, work).await?;
     scratch.close(&s.worker).await;
     done
+}
+
+/// Prepares a statement on the stand-ins of its tables.
+pub(crate) async fn of_statement(
+    s: &mut Session,
+    catalog: &Catalog,
+    (route, staged): (&GatherRoute, Option<&Staged>),
+    text: &[u8],
+) -> Result<Prepared, Stop> {
+    let mut scratch = Scratch::open(s, route.scratch, Traits::default()).await?;
+    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let work = async {
+        let mut sources = Sources::new(worker, client, branches, (0, false));
+        let made = stand_ins(&mut sources, &mut scratch, route, staged).await?;
+        let mut added = None;
+        if let Some(staged) = staged.filter(|s| s.effect != StagedEffect::Changed)
+            && let Some(table) = staged.targets.first()
+        {
+            let (name, home) = (&table.name, shards_of(catalog, table).first().copied());
+            added = Some(name);
+            if let Some(home) = home.filter(|_| made.is_empty()) {
+                let create = create_of(&mut sources, home, name).await?;
+                let target = target_of((&create, worker.flavor.get()), name, staged)?;
+                scratch
+                    .create(name, &target.columns, &target.create)
+                    .await?;
+            }
+        }
+        sources.close().await?;
+        let ctx = client.plan_context(worker, catalog);
+        let once = scratch.opened_once(worker, (ctx, text), added).await?;
+        let conn = scratch.conn_for(client)?;
+        let prepared = conn.prepare(once.as_deref().unwrap_or(text)).await?;
+        let prepared = prepared.map_err(Stop::Server)?;
+        conn.queue_close(prepared.id);
+        Ok(prepared)
+    };
+    let done = steps.wait((worker, &s.io, client), thread, work).await;
+    let prepared = s.branches.after_steps(client, done).await?;
+    scratch.close(&s.worker).await;
+    Ok(prepared)
 }
 
 /// The columns of a query, as a server describes them without running it, or what it has against it.

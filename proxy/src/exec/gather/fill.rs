@@ -9,6 +9,7 @@ use super::unshown::{self, Unshown};
 use crate::exec::bound::Bound;
 use crate::exec::streams::{ServerConns, Streams};
 use crate::session::Stop;
+use crate::session::steps::Steps;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
@@ -58,15 +59,16 @@ impl Budget {
 }
 
 /// Ends the copying of rows when it has taken as long as it may.
-pub(super) async fn in_time<T>(
-    worker: &Worker,
+pub(in crate::exec) async fn in_time<T>(
+    (worker, steps): (&Worker, &Steps),
     work: impl Future<Output = Result<T, Stop>>,
 ) -> Result<T, Stop> {
     match worker.shared.pool.gather_timeout_ms {
         0 => work.await,
-        ms => tokio::time::timeout(Duration::from_millis(ms), work)
-            .await
-            .unwrap_or_else(|_| Err(Refusal::from(ReadError::GatherTime { ms }).into())),
+        ms => {
+            let late = || Refusal::from(ReadError::GatherTime { ms }).into();
+            steps.within(Duration::from_millis(ms), late, work).await
+        }
     }
 }
 
@@ -310,6 +312,7 @@ async fn rows(
             return Err(sources.server_conn(shard)?.broken(e).into());
         }
         if batch.is_full() {
+            sources.check_interruption()?;
             batch.send(scratch.conn()?).await?;
         }
     }

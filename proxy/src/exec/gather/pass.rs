@@ -34,8 +34,9 @@ pub(super) async fn run(
     let mut copying = Copying::new((run.catalog, route, run.bound), locking, time.as_deref());
     let mut budget = Budget::new(&s.worker);
     scratch.clear(&s.worker).await?;
+    let steps = s.branches.steps.clone();
     loop {
-        let (worker, client) = (&*s.worker, &s.client);
+        let (worker, client, thread) = (&*s.worker, &s.client, scratch.thread());
         let sources = Sources::new(worker, client, &mut s.branches, reads_of(route));
         let mut sources = match locking.staged {
             _ if locking.is_trial => sources.beside_transaction(isolation),
@@ -66,12 +67,13 @@ pub(super) async fn run(
             }
             Ok::<_, Stop>(Some(progress))
         };
-        match unless_ended(worker, &s.io, &client.info, work).await?? {
+        let done = steps.wait((worker, &s.io, client), thread, work).await;
+        drop(sources);
+        match s.branches.after_steps(client, done).await? {
             None => return Ok(Passed::NotTried),
             Some(Progress::Done) => break,
             Some(Progress::Objected(table)) => return Ok(Passed::Objected(table)),
             Some(Progress::FirstRows(read)) => {
-                drop(sources);
                 if let Some(rows) = first_locked::lock(s, &read, run).await? {
                     copying.keep_to(&read, &rows);
                 }

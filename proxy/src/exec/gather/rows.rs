@@ -36,8 +36,9 @@ pub(in crate::exec) async fn copy(
     if judges_twice && run.plan.traits.clock {
         scratch.time = write::common_time(s);
     }
-    let (worker, mark) = (s.worker.clone(), s.io.mark());
-    let filled = in_time(&worker, Box::pin(passes(s, scratch, (route, locking), run))).await;
+    let (worker, steps, mark) = (s.worker.clone(), s.branches.steps.clone(), s.io.mark());
+    let passes = Box::pin(passes(s, scratch, (route, locking), run));
+    let filled = in_time((&worker, &steps), passes).await;
     // The time may be over in the middle of an answer that is not for the client.
     filled.inspect_err(|_| s.io.rewind(mark))
 }

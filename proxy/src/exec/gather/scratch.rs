@@ -2,6 +2,7 @@
 
 use crate::session::branch::Branch;
 use crate::session::client_state::ClientState;
+use crate::session::steps::ServerThread;
 use crate::session::waiting::end_unawaited;
 use crate::session::{Session, Stop};
 use crate::worker::Worker;
@@ -170,6 +171,14 @@ impl Scratch {
     pub(in crate::exec) fn origin(&self) -> Result<(Rc<ShardPool>, Login), ShardError> {
         let lease = self.lease().ok_or(AvailabilityError::Disconnected)?;
         Ok((lease.pool().clone(), lease.login()))
+    }
+
+    /// Its thread on the server, unless the session keeps the connection.
+    pub(in crate::exec) fn thread(&mut self) -> Option<ServerThread> {
+        match &mut self.owner {
+            Owner::Statement(lease) => ServerThread::of(lease),
+            Owner::Session(_) | Owner::GivenBack => None,
+        }
     }
 
     /// Makes a temporary table by its CREATE statement; these columns will be filled.

@@ -40,7 +40,7 @@ impl Selected<'_> {
 }
 
 /// Sends a SELECT with these of the statement's parameters.
-pub(in crate::exec) async fn start(
+pub(crate) async fn start(
     conn: &mut ServerConn,
     select: &[u8],
     (numbers, bound): (&[u16], Option<&Bound<'_>>),

@@ -165,6 +165,11 @@ impl<'s> Sources<'s> {
         self.of_session
     }
 
+    /// An error if the statement is being ended.
+    pub(in crate::exec) fn check_interruption(&self) -> Result<(), Stop> {
+        self.branches.steps.check()
+    }
+
     fn database(&self) -> Option<&'s Rc<str>> {
         let client = self.client;
         client.database.on_servers().filter(|_| self.names_tables)
@@ -173,6 +178,7 @@ impl<'s> Sources<'s> {
     /// The connection to read a shard's rows from.
     pub(in crate::exec) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
         if self.of_session {
+            self.check_interruption()?;
             let branches = &self.branches;
             if branches.locked().next().is_some() && branches.locked().all(|s| s != shard) {
                 // No server would say so: this one has no locks at all.
@@ -195,7 +201,10 @@ impl<'s> Sources<'s> {
             let (session, database) = (self.client.info.id, self.database());
             self.branches
                 .follow_lock_waits(&self.worker.lock_waits, session);
-            let conn = self.branches.held(shard)?.conn()?;
+            let steps = self.branches.steps.clone();
+            let branch = self.branches.held(shard)?;
+            steps.note(&mut branch.lease);
+            let conn = branch.conn()?;
             let settings = self.computing.as_ref().unwrap_or(&self.settings);
             conn.plan_session(settings, database);
             if self.writes && self.worker.flavor.get().mariadb {

@@ -8,7 +8,6 @@ use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::exec::write::{Duplicates, common_time};
 use crate::exec::{Run, new_ids, stored_id};
-use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
 use errors::InsertError;
@@ -50,6 +49,7 @@ pub(super) async fn write(
     let has_triggers = events.any(|e| e.ends_with("INSERT") || added.replace);
     let clock = common_time(s);
     let settings = client_settings(&s.worker, &s.client);
+    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
     if !tail.is_empty() || has_triggers {
@@ -82,7 +82,8 @@ pub(super) async fn write(
         };
         writer.end(done).await
     };
-    let sums = unless_ended(worker, &s.io, &client.info, work).await??;
+    let done = steps.wait((worker, &s.io, client), thread, work).await;
+    let sums = s.branches.after_steps(client, done).await?;
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
     let is_load = run.plan.traits.loads;
     for sum in sums {
@@ -91,10 +92,8 @@ pub(super) async fn write(
     let is_whole =
         is_load && reported.ok.affected_rows == drawn.len() as u64 && reported.ok.warnings == 0;
     if (added.ignore || added.on_duplicate.is_some()) && !drawn.is_empty() && !is_whole {
-        let shards = one
-            .table
-            .sharding()
-            .map_or(counted.as_slice(), |s| s.shards());
+        let sharding = one.table.sharding();
+        let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
         let said = (&mut reported.ok, &mut reported.diagnostics);
         reported.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
         reported.ok.last_insert_id = reported.insert_id.filter(|_| !is_load).unwrap_or(0);

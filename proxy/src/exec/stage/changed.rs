@@ -7,7 +7,6 @@ use crate::exec::Run;
 use crate::exec::gather::scratch::Scratch;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
-use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::{Catalog, SameName, Table};
 use errors::WriteError;
@@ -148,6 +147,7 @@ pub(super) async fn write(
     (staged, rows_max): (&Staged, u64),
     run: Run<'_>,
 ) -> Result<u64, Stop> {
+    let (steps, thread) = (s.branches.steps.clone(), scratch.thread());
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
     let mut triggers = one.table.definition.triggers.iter();
@@ -194,7 +194,8 @@ pub(super) async fn write(
             }
         }
     };
-    unless_ended(worker, &s.io, &client.info, work).await?
+    let done = steps.wait((worker, &s.io, client), thread, work).await;
+    s.branches.after_steps(client, done).await
 }
 
 impl Changes<'_, '_> {
@@ -234,6 +235,7 @@ impl Changes<'_, '_> {
         let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
         let width = self.judge.target.columns.len();
         while rows.next(conn).await? {
+            self.writer.check_interruption()?;
             let cells = cells(&rows).map_err(|e| conn.broken(e))?;
             let (old, rest) = cells.split_at(width.min(cells.len()));
             let (mark, new) = rest.split_at(rest.len().min(1));

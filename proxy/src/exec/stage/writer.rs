@@ -107,6 +107,11 @@ impl<'s> Writer<'s> {
         self.sources.worker
     }
 
+    /// An error if the statement is being ended.
+    pub(super) fn check_interruption(&self) -> Result<(), Stop> {
+        self.sources.check_interruption()
+    }
+
     /// True if what this shard says counts.
     pub(super) fn counts(&self, shard: ShardId) -> bool {
         self.options.counted.is_none_or(|s| s == shard)
