@@ -194,9 +194,10 @@ area! {
         "this view over {table} is not supported: its tables are single ones of different shards, or it \
          calls functions of a session over several shards; write its query in the statement";
 
-    /// ANALYZE TABLE and the like answer with a row for each table and shard.
+    /// Each shard is sent the names of its own tables, and such a clause belongs to one of them.
     MaintainApart = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "these tables are on different shards; name one at a time";
+        "ANALYZE TABLE with a clause behind its tables is not supported where they are on different shards; \
+         name one at a time";
 
     /// The shards that are done have the new structure, the others the old one. `SHOW DDL JOBS` shows it
     /// too.

@@ -74,10 +74,11 @@ area! {
         "a statement that assigns user variables cannot change rows on several shards; assign them with \
          SET before";
 
-    /// Each shard would change what its own view shows.
-    ThroughView { view: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a change through the view {view}, whose tables are on several shards, is not supported; change its \
-         tables themselves";
+    /// Each shard changes what its own view shows. That is exact for a view of one table, as long as no row
+    /// has to leave its shard or be copied.
+    ThroughView { view: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "this change through the view {view}, whose tables are on several shards, is not supported: {why}; \
+         change its tables themselves";
 
     /// Under LOCK TABLES a server refuses tables that were not named. So does the proxy for shards on which
     /// nothing is locked.

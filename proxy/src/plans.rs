@@ -45,6 +45,7 @@ impl MayChange {
     pub(crate) fn of(planned: &Planned, text: &[u8], lexed: &Lexed) -> Self {
         let all = planned.tables.iter();
         let tables: Rc<[TableName]> = match (&planned.plan, &planned.statement) {
+            _ if planned.behind_view.is_some() => planned.behind_view.iter().cloned().collect(),
             (Plan::Insert(i), _) => Rc::from([i.table.name.clone()]),
             (_, Statement::Query | Statement::Do | Statement::Handler) => Rc::default(),
             (_, Statement::Explain(_)) if !planned.traits.analyzes_change => Rc::default(),
@@ -60,7 +61,8 @@ impl MayChange {
         Self {
             tables,
             others: planned.traits.stored_code || runs_prepared,
-            amounts: adds_amounts_only(text, &lexed.tokens),
+            // A view may show one column under two names.
+            amounts: planned.behind_view.is_none() && adds_amounts_only(text, &lexed.tokens),
             every_row: (planned.traits.analyzes_change
                 || matches!(planned.statement, Statement::Update | Statement::Delete))
                 && has_no_condition(text, &lexed.tokens),

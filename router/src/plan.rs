@@ -21,6 +21,7 @@ mod set;
 mod show;
 pub mod staged;
 mod temporary;
+mod through_view;
 
 use self::ddl::DdlPlan;
 use crate::Refusal;
@@ -116,6 +117,8 @@ pub struct Planned {
     pub privileges: RequiredPrivileges,
     /// Tables of the catalog that it names.
     pub tables: SmallVec<[TableName; 2]>,
+    /// The table whose rows it changes through a view of several shards.
+    pub behind_view: Option<TableName>,
     /// True if the digest says all there is to say, so that the plan serves every text with it.
     pub is_cacheable: bool,
     /// Where and how a statement about another one (EXPLAIN, PREPARE) holds it; for those that look inside.
@@ -182,8 +185,10 @@ impl Planned {
         let is_for_ids_alone =
             traits.gives_id && !traits.stored_code && !Traits::of(text, tokens).last_insert_id;
         let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, &names));
+        let view = crate::views::changed_through(ctx, &statement, &names);
         Self {
             plan,
+            behind_view: view.ok().flatten().map(|v| v.table.name.clone()),
             traits,
             given_ids: given_ids.unwrap_or_default(),
             privileges,

@@ -5,6 +5,9 @@
 //! A view that needs rows together (groups, an order, a join off the key) is on one shard only by its
 //! definition; what it shows is computed from copies, wherever a statement names it.
 
+pub(crate) mod updatable;
+
+use self::updatable::UpdatableView;
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Body, ItemKind, Meaning};
@@ -12,7 +15,7 @@ use crate::names::{Common, Named, named};
 use crate::plan::{Plan, PlanContext, Planned, Target};
 use catalog::SameName;
 use catalog::{Catalog, KeyColumn, Placement, Sharding, Table, TableDefinition, TableName};
-use errors::{DdlError, WriteError};
+use errors::DdlError;
 use sql::{Flavor, LexMode, Lexed, Statement};
 use std::sync::Arc;
 
@@ -68,7 +71,7 @@ impl ViewRows {
 /// one of its tables. If it shows none, no condition can name a shard.
 pub fn sharding(ctx: PlanContext<'_>, view: &TableDefinition, like: &Table) -> Option<Sharding> {
     let own = like.sharding()?;
-    let key = shown_key(ctx, view, own).unwrap_or_else(|| {
+    let key = analyzed(ctx, view, |a| shown_key(a, view, own)).unwrap_or_else(|| {
         let hidden = |k: &KeyColumn| KeyColumn {
             name: String::new(),
             kind: k.kind.clone(),
@@ -78,11 +81,12 @@ pub fn sharding(ctx: PlanContext<'_>, view: &TableDefinition, like: &Table) -> O
     Sharding::in_group(key, own.group.clone()).ok()
 }
 
-fn shown_key(
+/// What `read` finds in the query of a view, if that is one SELECT with an item for each column.
+fn analyzed<T>(
     ctx: PlanContext<'_>,
     view: &TableDefinition,
-    like: &Sharding,
-) -> Option<Vec<KeyColumn>> {
+    read: impl FnOnce(&Analysis<'_>) -> Option<T>,
+) -> Option<T> {
     let text = view.view.as_ref()?.as_bytes();
     // It has the whole names of all tables.
     let ctx = PlanContext {
@@ -99,6 +103,11 @@ fn shown_key(
     if a.doubt.is_some() || !a.is_understood || block.items.len() != view.columns.len() {
         return None;
     }
+    read(&a)
+}
+
+fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Option<Vec<KeyColumn>> {
+    let block = a.blocks.first()?;
     let shown = |i: usize, column: &str| {
         let items = block.items.iter().zip(&view.columns);
         let mut items = items.filter_map(|(item, shown)| match &item.kind {
@@ -238,30 +247,25 @@ pub(crate) fn divides(catalog: &Catalog, view: &Table) -> bool {
     })
 }
 
-/// Refuses a change through a view that would reach the rows of one shard only.
-pub(crate) fn check_write(
-    catalog: &Catalog,
+/// The view over tables of several shards that a statement may change rows through, if there is one.
+pub(crate) fn changed_through(
+    ctx: PlanContext<'_>,
     statement: &Statement,
     names: &Named,
-) -> Result<(), Refusal> {
+) -> Result<Option<UpdatableView>, Refusal> {
     let changed: &[Arc<Table>] = match statement {
         // What it fills is named first; others are read.
         Statement::Insert(_) | Statement::Load(_) => names.tables.get(..1).unwrap_or_default(),
         Statement::Update | Statement::Delete => &names.tables,
-        _ => return Ok(()),
+        _ => return Ok(None),
     };
     let is_spread = |t: &&Arc<Table>| match t.placement {
         _ if t.definition.view.is_none() => false,
         Placement::Single(_) => false,
         Placement::Reference | Placement::Sharded(_) => true,
         // A reference table changes on every shard or on none.
-        Placement::View(_) => shows_spread(catalog, t),
+        Placement::View(_) => shows_spread(ctx.catalog, t),
     };
-    match changed.iter().find(is_spread) {
-        Some(view) => {
-            let view = view.name.to_string();
-            Err(WriteError::ThroughView { view }.into())
-        }
-        None => Ok(()),
-    }
+    let view = changed.iter().find(is_spread);
+    view.map(|view| UpdatableView::of(ctx, view)).transpose()
 }

@@ -2,57 +2,102 @@
 
 use super::Change;
 use crate::exec::{Run, default_shard, leased, transaction};
-use crate::session::{Done, Session};
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::{Done, Session, Stop};
 use crate::show;
 use catalog::ShardId;
 use errors::DdlError;
+use router::plan::ddl::maintained::TableList;
 use sql::ObjectName;
+use std::collections::BTreeSet;
 use wire::resultset::ResultSet;
-
-/// Each shard does it in turn; the client gets what one server says of a table.
-pub(super) async fn run(s: &mut Session, tables: &[ObjectName], run: Run<'_>) -> Done {
-    transaction::commit_all(s).await?;
-    let mut shards: Vec<ShardId> = Vec::new();
-    for (i, t) in tables.iter().enumerate() {
-        let change = Change::of(s);
-        let of_table = match change.table(t) {
-            Ok((_, table)) => change.shards_of(&table),
-            Err(_) => vec![default_shard(s, run.catalog)?],
-        };
-        if i > 0 && of_table != shards {
-            return Err(DdlError::MaintainApart.into());
-        }
-        shards = of_table;
-    }
-    let first = run.lexed.tokens.first();
-    let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
-    if let [shard] = shards[..] {
-        return leased::run(s, shard, None, run).await;
-    }
-    let change = Change::of(s);
-    let is_sharded = |t| change.table(t).is_ok_and(|(_, t)| t.sharding().is_some());
-    let sharded: Vec<bool> = tables.iter().map(is_sharded).collect();
-    let mut all = ResultSet::default();
-    for shard in shards {
-        // On the session's connection, which may have locked the tables.
-        let part = leased::ask_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
-        match checksum {
-            _ if all.columns.is_empty() => all = part,
-            true => add_checksums(&mut all.rows, &part.rows, &sharded),
-            false => add_messages(&mut all.rows, part.rows),
-        }
-    }
-    Ok(show::answer(s, &all, run))
-}
 
 type Row = Vec<Option<String>>;
 
+/// A table that the statement names.
+struct Maintained {
+    shards: Vec<ShardId>,
+    is_sharded: bool,
+    /// What the shards have said of it so far.
+    rows: Vec<Row>,
+}
+
+/// Each shard does it in turn for the tables that it has; the client gets what one server says of a table.
+pub(super) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> Done {
+    transaction::commit_all(s).await?;
+    let tables = names.iter().map(|name| maintained(s, name, run));
+    let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
+    let shards = BTreeSet::from_iter(tables.iter().flat_map(|t| t.shards.clone()));
+    if let (Some(&shard), 1) = (shards.first(), shards.len()) {
+        return leased::run(s, shard, None, run).await;
+    }
+    let list = match tables.iter().all(|t| t.shards.len() == shards.len()) {
+        true => None,
+        false => {
+            let list = TableList::of(run.text, &run.lexed.tokens, names);
+            Some(list.ok_or(DdlError::MaintainApart)?)
+        }
+    };
+    let first = run.lexed.tokens.first();
+    let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
+    let (mut all, mut warnings) = (ResultSet::default(), Diagnostics::default());
+    // Of tables that are named behind a clause, which is the server's alone to read.
+    let mut further = Vec::new();
+    for shard in shards {
+        let is_here = |t: &Maintained| t.shards.contains(&shard);
+        let own = list.as_ref().map(|l| l.with_only(|n| is_here(&tables[n])));
+        let part = ask(s, shard, own.as_deref().unwrap_or(run.text), &mut warnings).await?;
+        let mut here = tables.iter_mut().filter(|t| is_here(t));
+        for rows in part.rows.chunk_by(|a, b| a.first() == b.first()) {
+            match here.next() {
+                Some(t) if t.rows.is_empty() => t.rows = rows.to_vec(),
+                Some(t) if !checksum => add_messages(&mut t.rows, rows.to_vec()),
+                Some(t) if t.is_sharded => add_checksum(&mut t.rows, rows),
+                Some(_) => {}
+                None => add_messages(&mut further, rows.to_vec()),
+            }
+        }
+        all.columns = part.columns;
+    }
+    let rows = tables.into_iter().flat_map(|t| t.rows);
+    all.rows = rows.chain(further).collect();
+    Ok(show::answer_in_part(s, all, warnings, run))
+}
+
+/// Of a table that the catalog does not know, the default shard says what there is to say.
+fn maintained(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Result<Maintained, Stop> {
+    let change = Change::of(s);
+    let (shards, is_sharded) = match change.table(name) {
+        Ok((_, table)) => (change.shards_of(&table), table.sharding().is_some()),
+        Err(_) => (vec![default_shard(s, run.catalog)?], false),
+    };
+    Ok(Maintained {
+        shards,
+        is_sharded,
+        rows: Vec::new(),
+    })
+}
+
+/// On the session's connection, which may have locked the tables. Adds the warnings that are new.
+async fn ask(
+    s: &mut Session,
+    shard: ShardId,
+    text: &[u8],
+    warnings: &mut Diagnostics,
+) -> Result<ResultSet, Stop> {
+    let part = leased::ask_rows(s, shard, &String::from_utf8_lossy(text)).await?;
+    let mut said = diagnostics::fetch(s.branches.held(shard)?.conn()?).await?;
+    said.conditions.retain(|c| !warnings.conditions.contains(c));
+    warnings.add(said);
+    Ok(part)
+}
+
 /// A server adds up the checksums of the rows in 32 bits, in whatever order they come: the sum over the
 /// shards is that of one server with all rows.
-fn add_checksums(all: &mut [Row], part: &[Row], sharded: &[bool]) {
+fn add_checksum(all: &mut [Row], part: &[Row]) {
     let number = |cell: &Option<String>| cell.as_ref()?.parse::<u32>().ok();
-    for ((row, more), is_sharded) in all.iter_mut().zip(part).zip(sharded) {
-        if let ([_, sum], [_, more], true) = (&mut row[..], &more[..], is_sharded) {
+    for (row, more) in all.iter_mut().zip(part) {
+        if let ([_, sum], [_, more]) = (&mut row[..], &more[..]) {
             *sum = number(sum)
                 .zip(number(more))
                 .map(|(a, b)| a.wrapping_add(b).to_string());

@@ -2,6 +2,8 @@
 //! what it is sent, with its shard's name in a last column. Where the statement's values lead to one shard,
 //! that one answers as always.
 
+use crate::exec::bound::Bound;
+use crate::exec::gather::select::start;
 use crate::exec::planned_text::PlannedText;
 use crate::exec::{Run, any_shard, leased};
 use crate::session::waiting::Ending;
@@ -9,20 +11,28 @@ use crate::session::{Done, Session, Stop};
 use crate::show;
 use catalog::{Catalog, ShardId};
 use errors::ReadError;
+use router::args::ParamRef;
 use router::plan::gather::GatherRoute;
 use router::plan::gather::schedule::TableRead;
 use router::traits::is_word;
 use router::{Operator, Plan};
+use shard::conn::TextRow;
+use shard::{ServerConn, StreamEnd};
+use wire::cells::RowShape;
 use wire::column::ResultColumn;
-use wire::resultset::ResultSet;
+use wire::resultset::{ResultSet, RowFormat};
 
 /// Characters of a shard's name.
 const NAME_CHARS: u32 = 64;
+/// Bytes of one shard's answer.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// What some shards are sent.
 struct Part {
     shards: Vec<ShardId>,
     text: Vec<u8>,
+    /// The statement's parameters that it has.
+    params: Vec<u16>,
 }
 
 /// Explains the statement behind token `at`.
@@ -33,6 +43,11 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     s.client.authorize(run.catalog, &inner.plan.privileges)?;
     let (routed, tables) = match &inner.plan.plan {
         Plan::Forward(f) => (Some(f.route(&inner.route_context(s))?), &f.tables[..]),
+        // Every shard says the same of rows that it is given.
+        Plan::Insert(insert) => {
+            let shards = insert.table.sharding().map_or(&[][..], |s| s.shards());
+            (shards.first().map(|s| Operator::One(*s)), &[][..])
+        }
         Plan::Temporary(t) => return Err(t.refusal.clone().into()),
         Plan::Refuse(r) => return Err(r.clone().into()),
         _ => (None, &[][..]),
@@ -43,16 +58,18 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
             let any = any_shard(&s.branches, run.catalog, s.client.info.id);
             return leased::run(s, any, None, run).await;
         }
-        Some(several) => parts(several, text, run.catalog),
+        Some(several) => {
+            let params = Vec::from_iter(0..run.bound.map_or(0, |b| b.refs.len() as u16));
+            parts(several, (text, &params), run.catalog)
+        }
         None => Vec::new(),
     };
-    // Another connection would wait for locks of the session, and its values are not in the text.
+    // Another connection would wait for locks of the session.
     let mut words = run.lexed.tokens.iter().take(at);
     let runs = words.any(|t| is_word(run.text, *t, b"ANALYZE"));
     let waits = runs && inner.plan.traits.locking && s.branches.in_transaction();
     let is_locked = waits || s.branches.locked().next().is_some();
-    let has_values = run.bound.is_some_and(|b| !b.refs.is_empty());
-    if parts.is_empty() || is_locked || has_values {
+    if parts.is_empty() || is_locked {
         let table = tables.first().map(|t| format!("the table {t}"));
         let table = table.unwrap_or("tables".to_string());
         return Err(ReadError::ExplainSeveral { table }.into());
@@ -62,25 +79,32 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     for part in parts {
         let text = [words, &part.text].concat();
         for shard in part.shards {
-            ask(s, (shard, run.catalog), &text, &mut out).await?;
+            ask(s, shard, (&text, &part.params), run, &mut out).await?;
         }
     }
     Ok(show::answer(s, &out, run))
 }
 
-fn parts(operator: &Operator, text: &[u8], catalog: &Catalog) -> Vec<Part> {
-    let same = |shards: &[ShardId], text: &[u8]| {
-        let (shards, text) = (shards.to_vec(), text.to_vec());
-        vec![Part { shards, text }]
+fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -> Vec<Part> {
+    let same = |shards: &[ShardId], text: &[u8], params: &[u16]| {
+        let (shards, text, params) = (shards.to_vec(), text.to_vec(), params.to_vec());
+        vec![Part {
+            shards,
+            text,
+            params,
+        }]
     };
     match operator {
         Operator::One(_) | Operator::Any => Vec::new(),
         Operator::Scatter(shards) | Operator::Write(shards) | Operator::Replicate(shards) => {
-            same(shards, text)
+            same(shards, text, all)
         }
-        Operator::Merge(route) => same(&route.shards, &route.text),
+        Operator::Merge(route) => same(&route.shards, &route.text, &route.params),
         Operator::Partial(route) => {
-            let parts = route.parts.iter().flat_map(|p| same(&p.shards, &p.select));
+            let parts = route
+                .parts
+                .iter()
+                .flat_map(|p| same(&p.shards, &p.select, &p.params));
             parts
                 .chain(route.copies.iter().flat_map(|c| copied(c, catalog)))
                 .collect()
@@ -88,7 +112,7 @@ fn parts(operator: &Operator, text: &[u8], catalog: &Catalog) -> Vec<Part> {
         Operator::Resolve(both) => {
             let subqueries = both.0.subqueries.iter();
             subqueries
-                .flat_map(|q| same(&q.shards, &q.select))
+                .flat_map(|q| same(&q.shards, &q.select, &q.params))
                 .collect()
         }
         Operator::Gather(route) => copied(route, catalog),
@@ -108,8 +132,12 @@ fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
             columns.push(first.name.clone());
         }
         let text = read.select(&columns, &[], &[]);
-        let shards = copied.shards.to_vec();
-        Some(Part { shards, text })
+        let (shards, params) = (copied.shards.to_vec(), read.params().to_vec());
+        Some(Part {
+            shards,
+            text,
+            params,
+        })
     };
     route.reads().filter_map(part).collect()
 }
@@ -117,8 +145,9 @@ fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
 /// Adds what a shard says of a text.
 async fn ask(
     s: &Session,
-    (shard, catalog): (ShardId, &Catalog),
-    text: &[u8],
+    shard: ShardId,
+    (text, params): (&[u8], &[u16]),
+    run: Run<'_>,
     out: &mut ResultSet,
 ) -> Result<(), Stop> {
     let pool = s.worker.pool(shard)?;
@@ -131,20 +160,56 @@ async fn ask(
         // It may assign a user variable, which no other session is to find.
         conn.state_is_doubtful();
     }
-    conn.query(text).await?;
     // ANALYZE takes as long as what it explains.
     let ending = Ending::with_client(login, conn.thread_id);
-    let answer = ending.waits(&s.io, &s.client.info, conn.answered()).await?;
-    let (columns, rows) = answer.rows().map_err(|e| conn.broken(e))?;
+    let answer = async {
+        if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {
+            return with_values(conn, text, (params, bound)).await;
+        }
+        conn.query(text).await?;
+        let answer = conn.answered().await?;
+        Ok(answer.rows().map_err(|e| conn.broken(e))?)
+    };
+    let (columns, rows) = ending.waits(&s.io, &s.client.info, answer).await?;
     if out.columns.is_empty() {
         out.columns = columns;
         out.columns.push(ResultColumn::text("shard", NAME_CHARS));
     }
-    let name = catalog.shard_name(shard);
+    let name = run.catalog.shard_name(shard);
     for row in rows {
         let text = |v: Option<Vec<u8>>| v.map(|v| String::from_utf8_lossy(&v).into_owned());
         let row = row.into_iter().map(text);
         out.rows.push(row.chain([Some(name.to_string())]).collect());
     }
     Ok(())
+}
+
+/// The answer to a text with parameters, whose values are texts and numbers.
+async fn with_values(
+    conn: &mut ServerConn,
+    text: &[u8],
+    (params, bound): (&[u16], &Bound<'_>),
+) -> Result<(Vec<ResultColumn>, Vec<TextRow>), Stop> {
+    let (mut stream, mut rows) = (start(conn, text, (params, Some(bound))).await?, Vec::new());
+    while stream.next(conn).await? {
+        if stream.bytes() > ANSWER_BYTES_MAX {
+            return Err(conn.broken("a plan is above 16 MiB").into());
+        }
+        let (columns, format) = (stream.columns(), RowFormat::Binary);
+        let mut row = Vec::new();
+        for (n, column) in columns.iter().enumerate() {
+            let cell = RowShape { columns, format }.cell(stream.row(), n);
+            let cell = cell.map_err(|e| conn.broken(e))?;
+            row.push(match ParamRef::of_cell(column, cell) {
+                ParamRef::Int(n) => Some(n.to_string().into_bytes()),
+                ParamRef::Double(d) => Some(d.to_string().into_bytes()),
+                _ => cell.map(<[u8]>::to_vec),
+            });
+        }
+        rows.push(row);
+    }
+    match stream.end() {
+        Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+        _ => Ok((stream.columns().to_vec(), rows)),
+    }
 }

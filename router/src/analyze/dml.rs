@@ -57,6 +57,12 @@ fn may_be_word(name: &str) -> bool {
     BEGINS.iter().any(|b| name.starts_with(b)) || WORDS.contains(&&*name)
 }
 
+/// The names of the columns that an UPDATE may give other values.
+pub(crate) fn changed_columns(u: &Update) -> Vec<String> {
+    let changes = u.assignments.iter().filter(|a| !changes_nothing(a, u));
+    changes.filter_map(assigned).collect()
+}
+
 /// True for an UPDATE that may change a sharding key, so that rows may have to move.
 pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
     let Some(BlockKind::Update(u)) = a.blocks.first().map(|b| b.kind) else {
@@ -66,8 +72,7 @@ pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
         let mut instances = a.instances.iter().filter(|i| i.depth == 0);
         instances.any(|i| i.sharding().is_some_and(|s| s.key_index(column).is_some()))
     };
-    let changes = u.assignments.iter().filter(|a| !changes_nothing(a, u));
-    changes.filter_map(assigned).any(|c| is_key(&c))
+    changed_columns(u).iter().any(|c| is_key(c))
 }
 
 /// Checks an UPDATE; notes what keeps it on one shard.

@@ -2,6 +2,7 @@
 
 pub mod alter;
 pub mod check;
+pub mod maintained;
 pub mod rename;
 pub mod steps;
 pub mod text;

@@ -59,6 +59,15 @@ pub(super) fn plan(read: Read<'_>, insert: &Insert) -> Result<Plan, Refusal> {
     if let Placement::Single(s) | Placement::View(s) = table.placement {
         return single(read, s, table, insert);
     }
+    on_several(read, table, insert)
+}
+
+/// The same for a table with rows on several shards.
+pub(super) fn on_several(
+    read: Read<'_>,
+    table: &Arc<Table>,
+    insert: &Insert,
+) -> Result<Plan, Refusal> {
     if read.moves_duplicates(insert, table) {
         return read.staged_upsert(insert, table);
     }
@@ -221,6 +230,11 @@ impl InsertPlan {
             let mut values = places.iter().filter_map(|at| self.values(row).get(*at));
             values.any(|v| v.kind == ValueKind::Expression)
         })
+    }
+
+    /// True if its rows go to the shards as they are written, whatever their values.
+    pub(crate) fn needs_no_copies(&self) -> bool {
+        self.nulls.is_none()
     }
 
     /// Number of rows.

@@ -50,7 +50,7 @@ impl Read<'_> {
                 false => Refusal::unknown_database(&t.database),
             });
         }
-        crate::views::check_write(self.ctx.catalog, statement, names)?;
+        let view = crate::views::changed_through(self.ctx, statement, names)?;
         if self.is_compound(statement) {
             crate::routine::check(self.text, self.tokens)?;
         }
@@ -61,6 +61,10 @@ impl Read<'_> {
             .then(|| sql::parse::parse(self.text, body, self.ctx.mode));
         let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
         let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
+        if let Some(view) = &view {
+            let plan = self.through_view(view, statement, analysis.as_mut())?;
+            return self.checked(statement, plan, analysis.as_ref());
+        }
         let plan = match (statement, common) {
             (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
             (_, Common::OneShard(s)) if self.goes_whole(statement) => {
@@ -91,12 +95,22 @@ impl Read<'_> {
             }
             (_, common) => self.other(statement, &common)?,
         };
+        self.checked(statement, plan, analysis.as_ref())
+    }
+
+    /// A plan with what the statement asks of servers beside its tables.
+    fn checked(
+        self,
+        statement: &Statement,
+        plan: Plan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Result<Plan, Refusal> {
         let plan = match self.asks_schema(statement) {
-            true => self.with_schema(plan, analysis.as_ref())?,
+            true => self.with_schema(plan, analysis)?,
             false => plan,
         };
         let plan = match self.traits.named_locks {
-            true => self.with_locks(plan, analysis.as_ref())?,
+            true => self.with_locks(plan, analysis)?,
             false => plan,
         };
         match &plan {
@@ -407,7 +421,11 @@ impl Read<'_> {
         .into()
     }
 
-    fn analyzed(self, statement: &Statement, a: &mut Analysis<'_>) -> Result<Plan, Refusal> {
+    pub(super) fn analyzed(
+        self,
+        statement: &Statement,
+        a: &mut Analysis<'_>,
+    ) -> Result<Plan, Refusal> {
         if let Some(r) = a.refusal.take() {
             return Err(r);
         }

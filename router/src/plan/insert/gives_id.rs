@@ -21,7 +21,7 @@ pub(in crate::plan) fn gives_id(statement: &Statement, names: &Named) -> bool {
     tables.any(|t| {
         // What the columns of a view are to its tables is not looked up.
         let is_single = matches!(t.placement, Placement::Single(_));
-        t.is_view() || is_single && may_give(insert, t)
+        matches!(t.placement, Placement::View(_)) || is_single && may_give(insert, t)
     })
 }
 
