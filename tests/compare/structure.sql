@@ -7,6 +7,20 @@ INSERT INTO many VALUES (1, 1), (2, 2), (3, 3), (4, 4)
 ANALYZE TABLE many, same
 CHECK TABLE many, same
 OPTIMIZE TABLE many
+-- Tables of all placements in one statement, and names that no table has.
+INSERT INTO one VALUES (1, 1)
+INSERT INTO same VALUES (1, 2)
+CREATE VIEW seen AS SELECT id FROM many
+CHECKSUM TABLE one, many, same
+CHECKSUM TABLE many, nowhere, structure.one, seen, `other` EXTENDED;
+SHOW WARNINGS
+CHECKSUM TABLE nowhere, many QUICK
+CHECKSUM TABLE many, one, many
+CHECK TABLE many, nowhere, one, seen, same FAST QUICK
+ANALYZE LOCAL TABLE nowhere, many, one
+OPTIMIZE TABLES one, many, nowhere
+REPAIR TABLE many, one
+DROP VIEW seen
 
 LOCK TABLES one WRITE, many WRITE, same WRITE
 ALTER TABLE one ADD m INT NOT NULL DEFAULT 3, MODIFY n BIGINT

@@ -202,7 +202,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    async fn new(database: &str) -> Pair {
+    pub async fn new(database: &str) -> Pair {
         let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
         Self::between(ours.await, theirs.await, database).await
     }

@@ -56,6 +56,16 @@ async fn number(c: &mut Conn, sql: &str) -> Option<i64> {
     c.query_first(sql).await.unwrap()
 }
 
+#[tokio::test]
+async fn images_are_kept_of_the_table_behind_a_view() {
+    let (mut c, [_, mut second], [one, two]) = session("behind_view").await;
+    let insert = format!("INSERT INTO w VALUES ({one}, 1), ({two}, 2)");
+    let view = "CREATE VIEW w AS SELECT id, v FROM t";
+    run(&mut c, &[view, &insert, "UPDATE w SET v = v + 1"]).await;
+    assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(5));
+    forgotten(&mut second, "behind_view").await;
+}
+
 /// Waits until a shard has no images any more.
 async fn forgotten(shard: &mut Conn, database: &str) {
     let sql = format!(

@@ -6,6 +6,11 @@ use mysql_async::{Conn, Row};
 
 async fn plan(c: &mut Conn, sql: &str) -> Vec<(String, String)> {
     let rows: Vec<Row> = c.query(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
+    named(&rows)
+}
+
+/// The table and the shard of each line.
+fn named(rows: &[Row]) -> Vec<(String, String)> {
     let named = |r: &Row| Some((r.get("table")?, r.get("shard")?));
     rows.iter().filter_map(named).collect()
 }
@@ -36,6 +41,28 @@ async fn every_shard_that_works_on_it_says_how() {
     let joined = "EXPLAIN SELECT * FROM t JOIN o ON o.t_id = t.id";
     let all = [&both[..], &[on("o", "s1"), on("o", "s2")]].concat();
     assert_eq!(plan(&mut c, joined).await, all);
+    for sql in [
+        "EXPLAIN SELECT ? FROM t WHERE c > ?",
+        "EXPLAIN EXTENDED SELECT id FROM t WHERE c > ? ORDER BY c + ? LIMIT 2",
+        "EXPLAIN SELECT ? + SUM(c) FROM t WHERE c > ?",
+        "EXPLAIN SELECT ?, RANK() OVER (ORDER BY c) FROM t WHERE c > ?",
+        "EXPLAIN UPDATE t SET c = ? WHERE c > ?",
+    ] {
+        let rows: Vec<Row> = c.exec(sql, (0, 0)).await.unwrap();
+        assert_eq!(named(&rows), both, "{sql}");
+        assert_eq!(rows[0].get("id"), Some(1), "{sql}");
+    }
+    let insert = "EXPLAIN INSERT INTO t VALUES (11, 1), (12, 1), (13, 1), (14, 1)";
+    let rows: Vec<Row> = c.query(insert).await.unwrap();
+    let kinds = Vec::from_iter(
+        rows.iter()
+            .filter_map(|r| r.get::<String, _>("select_type")),
+    );
+    assert_eq!(kinds, ["INSERT"]);
+    assert_eq!(
+        c.query_first("SELECT COUNT(*) FROM t").await.unwrap(),
+        Some(4)
+    );
     // One shard answers as always.
     let rows: Vec<Row> = c
         .query("EXPLAIN SELECT * FROM t WHERE id = 1")

@@ -1,9 +1,11 @@
 //! A shard whose process is stopped (SIGSTOP): TCP sees nothing wrong, and nothing is answered. What waits
 //! for it ends within the limits of the configuration, and sessions that do not need it notice nothing.
 
-use crate::cluster::{Cluster, connect_as};
+use crate::cluster::{Cluster, connect, connect_as};
 use crate::configured::{Configured, servers_of};
+use crate::gather::{WAITING, number_when};
 use crate::logins::{PASSWORD, users};
+use crate::objects::run;
 use crate::pipelines::counter;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
@@ -425,6 +427,39 @@ async fn a_commit_on_two_shards_that_was_ended_stays_undone_after_the_thaw() {
             "{kill}: {values:?}"
         );
     }
+    place.pools_are_free().await;
+    place.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copying_ends_where_a_shard_freezes_in_the_middle() {
+    let pool = "down_after_ms = 6000\nconnect_timeout_ms = 1000\nkill_grace_ms = 500";
+    let place = Place::new("frozen-copies", pool).await;
+    let (mut c, mut healthy) = (place.client().await, place.client().await);
+    let create = "CREATE TABLE e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY SINGLE ON s2";
+    let mut writer = place.client().await;
+    run(&mut writer, &[create, "BEGIN", "UPDATE t SET v = -7"]).await;
+    let kill = format!("KILL QUERY {}", writer.id());
+    let mut shard = connect(servers_of(&place.cluster, 2)[1].port).await;
+    run(&mut shard, &["LOCK TABLES f.e WRITE"]).await;
+    let copies = "SELECT t.id FROM t JOIN e ON e.id = t.v".to_string();
+    let killed = tokio::spawn(async move { ends(&mut writer, copies).await });
+    number_when(&mut shard, WAITING, |n| n > 0).await;
+    // It asks what the ? stands for, on a connection outside of the pools.
+    let asks = "SELECT e.v FROM t JOIN e ON e.id = t.v";
+    let asking = tokio::spawn(async move { ends(&mut c, asks.to_string()).await });
+    number_when(&mut shard, WAITING, |n| n > 1).await;
+    let frozen = place.freeze();
+    run(&mut healthy, &[&kill]).await;
+    // The shard does not end its part within kill_grace_ms, so the transaction goes with the connection.
+    assert_eq!(killed.await.unwrap(), Some(1213));
+    assert!(asking.await.unwrap().is_some());
+    drop(frozen);
+    run(&mut shard, &["UNLOCK TABLES"]).await;
+    place.all_is_well().await;
+    let values: Vec<i32> = healthy.query("SELECT v FROM t").await.unwrap();
+    assert_eq!(values, [1, 1]);
+    run(&mut healthy, &[asks]).await;
     place.pools_are_free().await;
     place.stop();
 }

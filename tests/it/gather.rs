@@ -175,11 +175,11 @@ pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
     panic!("never {count} statements with {like}");
 }
 
-const WAITING: &str =
+pub const WAITING: &str =
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for table%'";
 
 /// Waits until a query on a shard gives a number that passes, and gives it.
-async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool) -> u32 {
+pub async fn number_when(shard: &mut Conn, query: &str, passes: impl Fn(u32) -> bool) -> u32 {
     for _ in 0..3000 {
         let number = shard.query_first(query).await.unwrap().unwrap();
         if passes(number) {
@@ -224,7 +224,7 @@ async fn kill_reaches_connections_beside_the_session() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_goes_with_a_killed_subquery_says_so() {
+async fn a_killed_subquery_ends_on_its_shard() {
     let cluster = Cluster::start("kill_subquery", 2, &[]);
     let mut other = connect(cluster.port).await;
     other.query_drop("CREATE DATABASE d").await.unwrap();
@@ -234,7 +234,7 @@ async fn a_transaction_that_goes_with_a_killed_subquery_says_so() {
     other.query_drop(create).await.unwrap();
     let mut shard = connect(servers_of(&cluster, 2)[1].port).await;
     let write = "INSERT INTO d.u VALUES (1), (2), (3), (4), (5), (6)";
-    for (before, code) in [(&[][..], 1317), (&["BEGIN", write], 1213)] {
+    for before in [&[][..], &["BEGIN", write]] {
         let mut c = connect(cluster.port).await;
         let id: Option<u64> = c.query_first("SELECT CONNECTION_ID()").await.unwrap();
         crate::objects::run(&mut c, before).await;
@@ -244,10 +244,45 @@ async fn a_transaction_that_goes_with_a_killed_subquery_says_so() {
         number_when(&mut shard, WAITING, |n| n > 0).await;
         let kill = format!("KILL QUERY {}", id.unwrap());
         other.query_drop(kill).await.unwrap();
-        assert_eq!(waiting.await.unwrap().0, code);
+        assert_eq!(waiting.await.unwrap().0, 1317);
         number_when(&mut shard, WAITING, |n| n == 0).await;
         shard.query_drop("UNLOCK TABLES").await.unwrap();
     }
+    cluster.stop();
+}
+
+/// They are outside of the pools, so nothing else bounds them.
+#[tokio::test]
+async fn four_connections_of_a_worker_ask_a_shard_for_definitions() {
+    let cluster = Cluster::start("few-ask", 2, &[]);
+    let one = [("SHARDWRIGHT_PROXY__WORKERS", "1")];
+    let (servers, users) = (servers_of(&cluster, 2), crate::logins::users());
+    let proxy = Configured::start_set("few-ask", &servers, &users, &one);
+    let client = || connect_as(proxy.port, "both", crate::logins::PASSWORD);
+    let create = "CREATE TABLE d.e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY HASH (id)";
+    let mut c = client().await;
+    crate::objects::run(&mut c, &["CREATE DATABASE d", create]).await;
+    let mut shard = connect(servers[0].port).await;
+    shard.query_drop("LOCK TABLES d.e WRITE").await.unwrap();
+    let sql = "SELECT RANK() OVER (ORDER BY v) FROM d.e";
+    let mut tasks = Vec::new();
+    for _ in 0..7 {
+        let mut c = client().await;
+        tasks.push(tokio::spawn(async move { error_of(&mut c, sql).await }));
+    }
+    let mut most = 0;
+    while !tasks.iter().all(|t| t.is_finished()) {
+        most = most.max(number_when(&mut shard, WAITING, |_| true).await);
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert!((1..=4).contains(&most), "{most} asked at once");
+    for task in tasks {
+        let (_, text) = task.await.unwrap();
+        assert!(text.contains("may stand for another letter"), "{text}");
+    }
+    shard.query_drop("UNLOCK TABLES").await.unwrap();
+    c.query_drop(sql).await.unwrap();
+    drop(proxy);
     cluster.stop();
 }
 

@@ -42,6 +42,7 @@ mod isolation;
 mod job_queue;
 mod joining;
 mod key_values;
+mod killed_copies;
 mod locked_joins;
 mod locked_rows;
 mod locks;

@@ -158,6 +158,7 @@ async fn mysql_shards_answer_together() {
         ("by_key", compare::BY_KEY, 500),
         ("several", compare::SEVERAL, 700),
         ("writes", compare::WRITES, 150),
+        ("through_views", crate::views::THROUGH_VIEWS, 150),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
@@ -172,6 +173,14 @@ async fn mysql_shards_answer_together() {
         WHERE a.id > ? AND b.id IN (SELECT id FROM several.u WHERE id < ?) ORDER BY 1";
     let pairs: Vec<(u32, u32, String)> = ours.exec(sql, ("x", 2, 6)).await.unwrap();
     assert_eq!(pairs, [(3, 4, "x".to_string()), (4, 5, "x".to_string())]);
+    // A server that lacks a function takes it for a stored one.
+    let sql = "SELECT a.id FROM u a JOIN u b ON b.id = a.id + 1 WHERE MD5(a.id) > ''";
+    let mut errors = Vec::new();
+    for c in [&mut ours, &mut connect(servers[2].port).await] {
+        c.query_drop("USE several").await.unwrap();
+        errors.push(c.query_drop(sql).await.map_err(|e| e.to_string()));
+    }
+    assert_eq!(errors[0], errors[1]);
     // Of a change with WITH nothing is done, or all.
     let sql =
         "WITH c AS (SELECT id FROM own.groups) DELETE FROM own.t WHERE id IN (SELECT id FROM c)";

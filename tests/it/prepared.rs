@@ -106,3 +106,27 @@ async fn nobody_learns_the_columns_of_anothers_temporary_table() {
         assert_eq!(own.num_columns(), 3);
     }
 }
+
+#[tokio::test]
+async fn statements_on_single_tables_of_different_shards_are_prepared() {
+    let (mut c, _) = database().await;
+    let made = [
+        "CREATE TABLE a (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s1",
+        "CREATE TABLE b (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s2",
+        "INSERT INTO a VALUES (1, 10), (2, 20)",
+    ];
+    run(&mut c, &made).await;
+    let insert = "INSERT INTO b SELECT id, v + ? FROM a";
+    c.exec_drop(insert, (1,)).await.unwrap();
+    c.query_drop("BEGIN").await.unwrap();
+    let update = "UPDATE a JOIN b USING (id) SET a.v = b.v + ?";
+    c.exec_drop(update, (1,)).await.unwrap();
+    let join = "SELECT a.v, b.v FROM a JOIN b USING (id) WHERE a.v > ?";
+    let join = c.prep(join).await.unwrap();
+    assert_eq!((join.num_params(), join.num_columns()), (1, 2));
+    let rows: Vec<(i32, i32)> = c.exec(&join, (20,)).await.unwrap();
+    assert_eq!(rows, [(22, 21)]);
+    let wrong = c.prep("SELECT nothing FROM a JOIN b USING (id)").await;
+    assert!(wrong.unwrap_err().to_string().contains("1054"));
+    c.query_drop("COMMIT").await.unwrap();
+}

@@ -1,5 +1,5 @@
 //! Views over tables with rows on several shards: made on all of them, read in parts or from copies, and
-//! changed by nobody.
+//! changed where each shard can do that alone.
 
 use crate::cluster::{Cluster, connect, database, error_of};
 use crate::shardctl::{dba, fine};
@@ -91,9 +91,19 @@ async fn a_view_is_read_where_its_key_says() {
     );
 }
 
+/// Statements of which none may be refused.
+pub const THROUGH_VIEWS: &str = include_str!("../compare/through_views.sql");
+
 #[tokio::test]
-async fn nothing_is_changed_through_a_view_of_several_shards() {
-    let (mut c, _db) = database().await;
+async fn changes_through_a_view_of_one_table_are_those_of_one_server() {
+    let mut pair = crate::compare::Pair::new("through_views").await;
+    pair.corpus(THROUGH_VIEWS).await;
+    pair.check(150);
+}
+
+#[tokio::test]
+async fn nothing_is_changed_through_a_view_that_needs_other_shards() {
+    let (mut c, db) = database().await;
     tables(&mut c).await;
     run(
         &mut c,
@@ -103,10 +113,24 @@ async fn nothing_is_changed_through_a_view_of_several_shards() {
             "CREATE VIEW top AS SELECT id, v FROM t ORDER BY v LIMIT 3",
             "CREATE VIEW mixed AS SELECT r.id, r.v, s.v AS w FROM r JOIN s ON s.id = r.id",
             "CREATE VIEW own AS SELECT id, v FROM s",
+            "CREATE VIEW joined AS SELECT t.id, r.v FROM t JOIN r ON r.id = t.id",
+            "CREATE VIEW nested AS SELECT id, v FROM parts",
+            &format!("CREATE DATABASE {db}_other"),
+            &format!("CREATE TABLE {db}_other.o (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)"),
+            &format!("CREATE VIEW elsewhere AS SELECT id, v FROM {db}_other.o"),
+            "CREATE TABLE g (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+            "CREATE VIEW triggered AS SELECT id, v FROM g",
+            "CREATE TRIGGER g BEFORE UPDATE ON g FOR EACH ROW SET NEW.v = 1",
+            "CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, k CHAR(3), v INT) SHARD BY HASH (k)",
+            "CREATE VIEW ids (nr, owner, x) AS SELECT id, k, v FROM a",
+            "CREATE VIEW no_id AS SELECT k, v FROM a",
+            "CREATE VIEW no_key AS SELECT id, v FROM a",
+            "CREATE VIEW twice AS SELECT id, k, k AS again FROM a",
+            "CREATE VIEW collated AS SELECT id, k COLLATE utf8mb4_bin AS k FROM a",
         ],
     )
     .await;
-    for view in ["parts", "copies", "top", "mixed"] {
+    for view in ["top", "mixed", "joined", "nested", "elsewhere", "triggered"] {
         for change in [
             format!("UPDATE {view} SET v = 0"),
             format!("UPDATE {view} SET v = 0 WHERE id = 1"),
@@ -116,6 +140,31 @@ async fn nothing_is_changed_through_a_view_of_several_shards() {
             let (code, text) = error_of(&mut c, &change).await;
             assert!(code == 1235 && text.contains(view), "{change}: {text}");
         }
+    }
+    for change in [
+        "UPDATE parts SET id = 9 WHERE id = 1",
+        "UPDATE parts SET v = 0 ORDER BY v LIMIT 1",
+        "UPDATE parts JOIN r USING (id) SET parts.v = 0",
+        "DELETE FROM parts LIMIT 1",
+        "DELETE FROM parts WHERE id = 1 AND v < (SELECT MAX(v) FROM t)",
+        "INSERT INTO parts SELECT id + 10, v FROM t",
+        "INSERT INTO parts VALUES (5 + 5, 1)",
+        "INSERT INTO parts VALUES (1, 1) ON DUPLICATE KEY UPDATE id = 9",
+        "LOAD DATA LOCAL INFILE 'rows' INTO TABLE parts",
+        "UPDATE copies SET v = RAND() * 100",
+        "INSERT INTO copies VALUES (9, RAND() * 100)",
+        "UPDATE ids SET nr = 9",
+        "UPDATE ids SET owner = 'b'",
+        "INSERT INTO ids VALUES (9, 'a', 1)",
+        "INSERT IGNORE INTO ids (owner) VALUES ('a')",
+        "INSERT INTO ids VALUES ()",
+        "INSERT INTO no_id VALUES ('a', 1)",
+        "INSERT INTO no_key (v) VALUES (1)",
+        "INSERT INTO twice (again) VALUES ('a')",
+        "UPDATE twice SET again = 'b'",
+        "UPDATE collated SET k = 'b'",
+    ] {
+        assert_eq!(error_of(&mut c, change).await.0, 1235, "{change}");
     }
     run(
         &mut c,

@@ -411,3 +411,11 @@ async fn an_upsert_from_columns_of_its_query_is_refused_and_no_mistake() {
         assert_eq!(error_of(&mut c, &sql).await.0, code, "{sql}");
     }
 }
+
+#[tokio::test]
+async fn copies_of_tables_with_long_names_are_kept_apart() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compare/long_names.sql");
+    let mut pair = crate::compare::Pair::new("long_names").await;
+    pair.corpus(&std::fs::read_to_string(file).unwrap()).await;
+    pair.check(100);
+}
