@@ -126,6 +126,8 @@ impl CachedPlan {
         let digest = digest_text(text, &lexed.tokens);
         let digest = Digest::new(ctx.database.unwrap_or_default(), digest);
         let mentions = Mentions::of(ctx.database, text, &lexed.tokens);
+        // Its rows are placed by that table's structure, whose change must wait for it.
+        let mentions = mentions.with(planned.behind_view.as_ref());
         let cursor = Cursor::new(text, &lexed.tokens, ctx.mode);
         let counted_as = counted_as(&planned.statement, cursor);
         Rc::new(Self {

@@ -34,6 +34,19 @@ impl Mentions {
         }
     }
 
+    /// The same with a table that the statement changes without naming it, through a view of its database.
+    #[must_use]
+    pub fn with(self, table: Option<&TableName>) -> Self {
+        let mut names = self.names.into_vec();
+        if let Some(name) = table.map(|t| folded(&t.table))
+            && let Err(at) = names.binary_search(&name)
+        {
+            names.insert(at, name);
+        }
+        let names = names.into();
+        Self { names, ..self }
+    }
+
     /// True if the statement may use the table; without a table's name, any table of the database, and
     /// without a database's any of that name.
     pub fn may_mean(&self, table: &TableName) -> bool {

@@ -12,6 +12,7 @@ INSERT INTO one VALUES (1, 1)
 INSERT INTO same VALUES (1, 2)
 CREATE VIEW seen AS SELECT id FROM many
 CHECKSUM TABLE one, many, same
+CHECKSUM TABLE many /*!50000 , one */
 CHECKSUM TABLE many, nowhere, structure.one, seen, `other` EXTENDED;
 SHOW WARNINGS
 CHECKSUM TABLE nowhere, many QUICK

@@ -3,6 +3,7 @@ CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL DEFAULT 7, w VARCHAR(5), hidd
 CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL DEFAULT 2, v INT) COMMENT 'shard by hash(tenant)'
 CREATE TABLE k (id INT AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 CREATE TABLE r (id INT AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by reference'
+CREATE TABLE d (k INT NOT NULL DEFAULT 1, v INT, PRIMARY KEY (k, v)) COMMENT 'shard by hash(k)'
 CREATE VIEW plain AS SELECT id, v, w FROM t
 CREATE VIEW swapped (id, v) AS SELECT v, id FROM t
 CREATE VIEW small AS SELECT id, v FROM t WHERE v < 50 WITH CHECK OPTION
@@ -59,6 +60,12 @@ INSERT INTO a (tenant, v) VALUES (1, 8)
 UPDATE of_a SET n = n * 2 WHERE nr > 2
 SELECT * FROM a ORDER BY id
 SELECT id FROM a WHERE tenant = 2 ORDER BY id
+-- In a view a server takes a dotted capital I for an i.
+CREATE VIEW of_i (tid, v) AS SELECT k, v FROM d
+INSERT INTO of_i (`tİd`, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+SELECT v FROM d WHERE k = 2
+SELECT v FROM d WHERE k = 3
+SELECT v FROM d WHERE k = 4
 INSERT INTO of_k (n) VALUES (1), (2), (3), (4)
 INSERT INTO of_k VALUES (5, 50)
 INSERT INTO of_k VALUES (6, DEFAULT)

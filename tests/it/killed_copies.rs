@@ -115,18 +115,83 @@ async fn kill_query_ends_the_statement_and_keeps_the_transaction() {
         }
     }
     // So does the session's limit of time.
-    for sql in [JOIN, "SELECT id / (SELECT SUM(v) FROM t) FROM u"] {
+    for (holds, sql) in [
+        (table.0, JOIN),
+        (table.0, "SELECT id / (SELECT SUM(v) FROM t) FROM u"),
+        // A merged read locks its first rows.
+        (
+            rows.0,
+            "SELECT id, RAND() FROM t ORDER BY id LIMIT 5 FOR UPDATE",
+        ),
+    ] {
         run(
             &mut bed.c,
             &["BEGIN", EARLIER, "SET max_statement_time = 0.3"],
         )
         .await;
-        run(&mut bed.holder, table.0).await;
+        run(&mut bed.holder, holds).await;
         let (code, text) = error_of(&mut bed.c, sql).await;
         assert_eq!(code, 1969, "{sql}: {text}");
         run(&mut bed.c, &["SET max_statement_time = 0"]).await;
         bed.commit(sql).await;
     }
+    a_refused_kill_costs_no_connection(&mut bed).await;
+    a_kill_behind_the_changes_is_too_late(&mut bed).await;
+    bed.cluster.stop();
+}
+
+/// MariaDB lets no account end a trigger that runs as another.
+async fn a_refused_kill_costs_no_connection(bed: &mut Bed) {
+    const AT_GATE: &str =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
+    const KILLS: &str = "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS \
+                         WHERE VARIABLE_NAME = 'COM_KILL'";
+    let trigger = "CREATE TRIGGER d.gate BEFORE INSERT ON d.t FOR EACH ROW \
+                   DO GET_LOCK('gate', 60), RELEASE_LOCK('gate')";
+    run(&mut bed.holder, &[trigger, "DO GET_LOCK('gate', 60)"]).await;
+    let mode = "SET shardwright_transaction_mode = xa";
+    run(&mut bed.c, &[mode, "BEGIN", EARLIER]).await;
+    let sql = "INSERT INTO t SELECT id + 100, v FROM u";
+    let kill = format!("KILL QUERY {}", bed.c.id());
+    let kill = async {
+        number_when(&mut bed.shard, AT_GATE, |n| n > 0).await;
+        let before = number_when(&mut bed.shard, KILLS, |_| true).await;
+        bed.other.query_drop(kill).await.unwrap();
+        number_when(&mut bed.shard, KILLS, |n| n > before).await;
+        run(&mut bed.holder, &["DO RELEASE_LOCK('gate')"]).await;
+    };
+    let (code, text) = tokio::join!(error_of(&mut bed.c, sql), kill).0;
+    assert_eq!(code, 1317, "{text}");
+    bed.commit(sql).await;
+}
+
+/// The rows of RETURNING are computed once more when the shards have the change.
+async fn a_kill_behind_the_changes_is_too_late(bed: &mut Bed) {
+    let sql = "DELETE FROM t ORDER BY v LIMIT 10 RETURNING SLEEP(0.2)";
+    let kill = format!("KILL QUERY {}", bed.c.id());
+    let kill = async {
+        number_when(&mut bed.other, "SELECT COUNT(*) FROM d.t", |n| n == 10).await;
+        bed.other.query_drop(kill).await.unwrap();
+    };
+    let returned: Vec<u32> = tokio::join!(bed.c.query(sql), kill).0.unwrap();
+    assert_eq!(returned, [0; 10]);
+}
+
+#[tokio::test]
+async fn a_change_of_a_table_waits_for_a_statement_through_its_view() {
+    let mut bed = Bed::new("view-in-use").await;
+    run(&mut bed.c, &["CREATE VIEW w AS SELECT id, v FROM t"]).await;
+    run(&mut bed.other, &["SET lock_wait_timeout = 1"]).await;
+    run(&mut bed.holder, &["BEGIN", "SELECT * FROM d.t FOR UPDATE"]).await;
+    let used = format!("session {} of proxy", bed.c.id());
+    let alter = async {
+        number_when(&mut bed.shard, ROW_WAITS, |n| n > 0).await;
+        let error = error_of(&mut bed.other, "ALTER TABLE d.t ADD x INT").await;
+        run(&mut bed.holder, &["ROLLBACK"]).await;
+        error
+    };
+    let (code, text) = tokio::join!(run(&mut bed.c, &["UPDATE w SET v = 0"]), alter).1;
+    assert!(code == 1205 && text.contains(&used), "{text}");
     bed.cluster.stop();
 }
 

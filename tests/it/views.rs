@@ -143,6 +143,8 @@ async fn nothing_is_changed_through_a_view_that_needs_other_shards() {
     }
     for change in [
         "UPDATE parts SET id = 9 WHERE id = 1",
+        "UPDATE parts SET `İd` = 9 WHERE id = 1",
+        "INSERT INTO parts VALUES (1, 1) ON DUPLICATE KEY UPDATE `İd` = 9",
         "UPDATE parts SET v = 0 ORDER BY v LIMIT 1",
         "UPDATE parts JOIN r USING (id) SET parts.v = 0",
         "DELETE FROM parts LIMIT 1",

@@ -8,9 +8,11 @@ pub trait SameName {
 
 impl SameName for str {
     fn is_name(&self, other: &str) -> bool {
-        let folded = |s: &str| s.chars().flat_map(char::to_lowercase).collect::<String>();
+        // Servers give each letter one small one: `İd` is `id`, and the Kelvin sign is `k`.
+        let small = |c: char| c.to_lowercase().next();
+        let is_ascii = || self.is_ascii() && other.is_ascii();
         self.eq_ignore_ascii_case(other)
-            || !self.is_ascii() && !other.is_ascii() && folded(self) == folded(other)
+            || !is_ascii() && self.chars().map(small).eq(other.chars().map(small))
     }
 }
 
@@ -22,5 +24,6 @@ mod tests {
     fn every_letter_has_two_cases() {
         assert!("Größe".is_name("GRÖßE") && "id".is_name("ID") && "日本".is_name("日本"));
         assert!(!"ä".is_name("a") && !"ä".is_name("ö"));
+        assert!("İd".is_name("id") && "K".is_name("\u{212a}") && !"ıd".is_name("id"));
     }
 }

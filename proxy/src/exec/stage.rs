@@ -49,7 +49,10 @@ pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Do
     }
     let reported = reported.map_err(|stop| differing::unless_ignored(&route.staged, stop))?;
     if let Some((mut scratch, request)) = reported.scratch {
-        let mut outcome = answer_by(s, &mut scratch, (&request, reported.ok.warnings), run).await?;
+        s.client.info.set_written(true);
+        let answered = answer_by(s, &mut scratch, (&request, reported.ok.warnings), run).await;
+        s.client.info.set_written(false);
+        let mut outcome = answered?;
         if reported.ok.warnings > 0 {
             outcome.conditions = reported.diagnostics.into();
         }

@@ -45,6 +45,7 @@ pub struct SessionInfo {
     idle_limit_ms: AtomicU64,
     kill: AtomicU8,
     cleans_up: AtomicBool,
+    has_written: AtomicBool,
     waker: Mutex<Option<Waker>>,
 }
 
@@ -79,6 +80,7 @@ impl SessionInfo {
             idle_limit_ms: AtomicU64::new(0),
             kill: AtomicU8::new(0),
             cleans_up: AtomicBool::new(false),
+            has_written: AtomicBool::new(false),
             waker: Mutex::default(),
         }
     }
@@ -201,6 +203,7 @@ impl SessionInfo {
     pub(crate) fn kill_state(&self) -> Kill {
         match self.kill.load(Ordering::Acquire) {
             0 => Kill::No,
+            1 if self.has_written.load(Ordering::Relaxed) => Kill::No,
             1 => Kill::Query,
             2 => Kill::Idle,
             _ => Kill::Connection,
@@ -215,6 +218,12 @@ impl SessionInfo {
     /// True while that is so.
     pub(crate) fn is_cleaning_up(&self) -> bool {
         self.cleans_up.load(Ordering::Relaxed)
+    }
+
+    /// While a statement answers whose changes stay, KILL QUERY comes too late: its error would say that
+    /// nothing was changed.
+    pub(crate) fn set_written(&self, yes: bool) {
+        self.has_written.store(yes, Ordering::Relaxed);
     }
 
     /// The statement is over: a KILL QUERY that came too late is forgotten.

@@ -6,12 +6,14 @@ use super::client_io::ClientIo;
 use super::client_state::ClientState;
 use super::stop::Stop;
 use super::waiting::{KILL_AGAIN, grace, unless_ended, unless_session_ends};
+use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
 use errors::{Cause, SessionError};
-use shard::{Lease, Login};
+use shard::{Lease, Login, ShardError};
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -19,6 +21,9 @@ use tokio::time::timeout;
 /// How long a step may take to end by itself. A KILL in it may hit what goes ahead of a request, after which
 /// the connection is of no use.
 const SHORT_STEP: Duration = Duration::from_millis(50);
+
+/// ER_QUERY_INTERRUPTED.
+const INTERRUPTED: u16 = 1317;
 
 /// A server's thread, and how to log in to end its statement.
 #[derive(Clone)]
@@ -56,8 +61,10 @@ pub(crate) struct Steps {
     phase: Cell<Phase>,
     /// Of the branches that it has used; one a shard at most.
     used: RefCell<Vec<ServerThread>>,
-    /// Those that were sent a KILL, and whether their server has confirmed each one.
+    /// Those that were sent a KILL, and whether their server has answered each one.
     pub(super) killed: RefCell<Vec<(ServerThread, bool)>>,
+    /// The session, while another operator has its branches between two waits.
+    lent_by: RefCell<Option<Arc<SessionInfo>>>,
 }
 
 /// The work is over, also if it is dropped.
@@ -155,12 +162,22 @@ impl Steps {
         let was_sure = earlier.is_none_or(|at| self.killed.borrow_mut().remove(at).1);
         self.killed.borrow_mut().push((thread.clone(), false));
         match shard::kill_query(&thread.login, thread.id).await {
-            Ok(()) => {
+            // One that is refused cannot come late. MariaDB refuses it while a trigger runs as its definer.
+            Ok(()) | Err(ShardError::Server { .. }) => {
                 let mut killed = self.killed.borrow_mut();
                 killed.last_mut().into_iter().for_each(|k| k.1 = was_sure);
             }
             Err(error) => tracing::debug!(%error, "KILL QUERY did not reach the shard"),
         }
+    }
+
+    /// Waits for another operator on the session's branches, which keeps them after KILL QUERY by itself.
+    /// A limit of time reaches it as that.
+    pub(crate) async fn lend<T>(&self, info: Arc<SessionInfo>, work: impl Future<Output = T>) -> T {
+        self.lent_by.replace(Some(info));
+        let done = work.await;
+        self.lent_by.take();
+        done
     }
 
     /// Ends what takes longer than `limit` with the error `late`; such work within it ends as after KILL.
@@ -174,8 +191,11 @@ impl Steps {
         if let Ok(done) = timeout(limit, work.as_mut()).await {
             return done;
         }
-        if !self.has_branches() && self.killed.borrow().is_empty() {
-            return Err(late());
+        let lent_by = self.lent_by.borrow().clone();
+        match &lent_by {
+            Some(info) => info.kill(Kill::Query),
+            None if !self.has_branches() && self.killed.borrow().is_empty() => return Err(late()),
+            None => {}
         }
         if self.phase.get() == Phase::Running {
             self.phase.set(Phase::Ending);
@@ -186,6 +206,9 @@ impl Steps {
             {
                 Err(late())
             }
+            Err(Stop::Server(err)) if err.code == INTERRUPTED => Err(late()),
+            // The KILL would end what follows.
+            Ok(_) if lent_by.is_some() => Err(late()),
             done => done,
         }
     }

@@ -74,7 +74,8 @@ pub(super) async fn run(
             Some(Progress::Done) => break,
             Some(Progress::Objected(table)) => return Ok(Passed::Objected(table)),
             Some(Progress::FirstRows(read)) => {
-                if let Some(rows) = first_locked::lock(s, &read, run).await? {
+                let info = s.client.info.clone();
+                if let Some(rows) = steps.lend(info, first_locked::lock(s, &read, run)).await? {
                     copying.keep_to(&read, &rows);
                 }
             }

@@ -8,12 +8,14 @@ use std::ops::Range;
 #[derive(Debug)]
 pub struct TableList<'t> {
     text: &'t [u8],
+    tokens: &'t [Token],
+    /// The tokens of each.
     names: Vec<Range<usize>>,
 }
 
 impl<'t> TableList<'t> {
     /// `None` for an ANALYZE with a clause behind the list, which is not about all of its tables.
-    pub fn of(text: &'t [u8], tokens: &[Token], tables: &[ObjectName]) -> Option<Self> {
+    pub fn of(text: &'t [u8], tokens: &'t [Token], tables: &[ObjectName]) -> Option<Self> {
         let is_before = |t: &Token| is_word(text, *t, b"TABLE") || is_word(text, *t, b"TABLES");
         let mut at = tokens.iter().position(is_before)?;
         let mut names = Vec::new();
@@ -21,12 +23,17 @@ impl<'t> TableList<'t> {
             // Behind that word or a comma.
             let first = at + 1;
             at = first + if table.database.is_some() { 3 } else { 1 };
-            names.push(tokens.get(first)?.range().start..tokens.get(at - 1)?.range().end);
+            tokens.get(first..at)?;
+            names.push(first..at);
         }
         let mut behind = tokens.iter().skip(at);
         let has_clause = behind.any(|t| t.kind != TokenKind::Op(Op::Semicolon));
         let is_of_one = has_clause && is_word(text, *tokens.first()?, b"ANALYZE");
-        (!is_of_one).then_some(Self { text, names })
+        (!is_of_one).then_some(Self {
+            text,
+            tokens,
+            names,
+        })
     }
 
     /// The statement with the tables whose places in the list are kept.
@@ -34,8 +41,11 @@ impl<'t> TableList<'t> {
         let start = self.names.first().map_or(0, |name| name.start);
         let end = self.names.last().map_or(0, |name| name.end);
         let kept = self.names.iter().enumerate().filter(|(n, _)| is_kept(*n));
-        let kept = Vec::from_iter(kept.map(|(_, name)| &self.text[name.clone()]));
+        // From tokens: a comment that servers run may begin or end between two names.
+        let words = |tokens: &[Token]| Vec::from_iter(tokens.iter().map(|t| &self.text[t.range()]));
+        let kept = Vec::from_iter(kept.map(|(_, name)| words(&self.tokens[name.clone()]).concat()));
         let list = kept.join(&b", "[..]);
-        [&self.text[..start], b" ", &list, b" ", &self.text[end..]].concat()
+        let (before, behind) = (words(&self.tokens[..start]), words(&self.tokens[end..]));
+        [before, vec![&list], behind].concat().join(&b' ')
     }
 }
