@@ -45,6 +45,7 @@ impl MayChange {
     pub(crate) fn of(planned: &Planned, text: &[u8], lexed: &Lexed) -> Self {
         let all = planned.tables.iter();
         let tables: Rc<[TableName]> = match (&planned.plan, &planned.statement) {
+            _ if planned.behind_view.is_some() => planned.behind_view.iter().cloned().collect(),
             (Plan::Insert(i), _) => Rc::from([i.table.name.clone()]),
             (_, Statement::Query | Statement::Do | Statement::Handler) => Rc::default(),
             (_, Statement::Explain(_)) if !planned.traits.analyzes_change => Rc::default(),
@@ -60,7 +61,8 @@ impl MayChange {
         Self {
             tables,
             others: planned.traits.stored_code || runs_prepared,
-            amounts: adds_amounts_only(text, &lexed.tokens),
+            // A view may show one column under two names.
+            amounts: planned.behind_view.is_none() && adds_amounts_only(text, &lexed.tokens),
             every_row: (planned.traits.analyzes_change
                 || matches!(planned.statement, Statement::Update | Statement::Delete))
                 && has_no_condition(text, &lexed.tokens),
@@ -124,6 +126,8 @@ impl CachedPlan {
         let digest = digest_text(text, &lexed.tokens);
         let digest = Digest::new(ctx.database.unwrap_or_default(), digest);
         let mentions = Mentions::of(ctx.database, text, &lexed.tokens);
+        // Its rows are placed by that table's structure, whose change must wait for it.
+        let mentions = mentions.with(planned.behind_view.as_ref());
         let cursor = Cursor::new(text, &lexed.tokens, ctx.mode);
         let counted_as = counted_as(&planned.statement, cursor);
         Rc::new(Self {
