@@ -57,6 +57,12 @@ area! {
         "COMMIT on shard {shard} may or may not have been done: {cause}. Check the data before repeating the \
          transaction";
 
+    /// A change that ran on copies sends the rows of RETURNING when the shards have it, committed under
+    /// autocommit. The shard with the copies was lost just then.
+    ReturnedRowsLost { cause: String } = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
+        "The rows were changed, but those of RETURNING could not all be sent: {cause}. Do not repeat the \
+         statement";
+
     /// SHOW TRANSACTION STATUS takes what an error or `SELECT @@shardwright_gid` gave.
     NotAName { gid: String } = ER_WRONG_ARGUMENTS, Mistake, No:
         "'{gid}' is not the name of a transaction over several shards: SELECT @@shardwright_gid gives that \

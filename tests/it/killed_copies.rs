@@ -178,6 +178,47 @@ async fn a_kill_behind_the_changes_is_too_late(bed: &mut Bed) {
 }
 
 #[tokio::test]
+async fn errors_say_what_became_of_a_statement_in_a_trigger_or_behind_its_changes() {
+    let mut bed = Bed::new("killed-late").await;
+    let made = [
+        "CREATE TABLE one (id INT PRIMARY KEY, v INT)",
+        "INSERT INTO one SELECT seq, 0 FROM seq_1_to_1000",
+        "CREATE TRIGGER slow BEFORE UPDATE ON one FOR EACH ROW DO SLEEP(0.03)",
+        "BEGIN",
+        "INSERT INTO one VALUES (0, 0)",
+    ];
+    run(&mut bed.c, &made).await;
+    let mut first = connect(servers_of(&bed.cluster, 2)[0].port).await;
+    std::mem::swap(&mut bed.shard, &mut first);
+    // A server refuses the KILL while the trigger runs, which is half of the time.
+    let in_trigger =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP(0.03)'";
+    for _ in 0..5 {
+        let error = bed.killed("UPDATE one SET v = 1 + SLEEP(0.03)", in_trigger);
+        assert_eq!(error.await.0, 1317);
+    }
+    run(&mut bed.c, &["COMMIT"]).await;
+    let left = bed.c.query_first("SELECT COUNT(*), SUM(v) FROM one").await;
+    assert_eq!(left.unwrap(), Some((1001, 0)));
+
+    let lose_the_copies = async {
+        number_when(&mut bed.other, "SELECT COUNT(*) FROM d.t", |n| n == 10).await;
+        let sleeps = "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'";
+        loop {
+            for shard in [&mut bed.shard, &mut first] {
+                if let Some(id) = shard.query_first::<u64, _>(sleeps).await.unwrap() {
+                    return run(shard, &[&format!("KILL {id}")]).await;
+                }
+            }
+        }
+    };
+    let sql = "DELETE FROM t ORDER BY v LIMIT 10 RETURNING SLEEP(0.3)";
+    let (code, text) = tokio::join!(error_of(&mut bed.c, sql), lose_the_copies).0;
+    assert!(code == 1180 && text.contains("were changed"), "{text}");
+    bed.cluster.stop();
+}
+
+#[tokio::test]
 async fn a_change_of_a_table_waits_for_a_statement_through_its_view() {
     let mut bed = Bed::new("view-in-use").await;
     run(&mut bed.c, &["CREATE VIEW w AS SELECT id, v FROM t"]).await;

@@ -29,7 +29,7 @@ use crate::session::settings::is_on;
 use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table};
-use errors::WriteError;
+use errors::{TransactionError, WriteError};
 use router::plan::staged::{Cascaded, Changing, StageRoute, StagedEffect};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
@@ -52,7 +52,7 @@ pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Do
         s.client.info.set_written(true);
         let answered = answer_by(s, &mut scratch, (&request, reported.ok.warnings), run).await;
         s.client.info.set_written(false);
-        let mut outcome = answered?;
+        let mut outcome = answered.map_err(behind_the_changes)?;
         if reported.ok.warnings > 0 {
             outcome.conditions = reported.diagnostics.into();
         }
@@ -73,6 +73,16 @@ pub(super) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Do
     };
     s.put_ok(reported.ok, run.more);
     Ok(outcome)
+}
+
+/// Any other error would make a client repeat what is done.
+fn behind_the_changes(stop: Stop) -> Stop {
+    let cause = match stop {
+        Stop::Gone => return stop,
+        Stop::Server(err) => err.message,
+        Stop::Error(error) => error.to_string(),
+    };
+    TransactionError::ReturnedRowsLost { cause }.into()
 }
 
 /// Where a cascade has taken rows of a DELETE with LIMIT, a server goes on to as many others.
