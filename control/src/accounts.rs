@@ -2,6 +2,7 @@
 //! for each set of rights that its users have, made when the first of them comes. They are made again if
 //! somebody drops them; and accounts of proxies that are gone are ended.
 
+mod half_open;
 mod keep;
 
 pub use keep::keep;
@@ -46,6 +47,8 @@ pub struct OwnAccounts {
     /// The sets of rights that need some.
     pub book: Arc<AccountBook>,
     shards: RefCell<HashMap<Arc<str>, OnShard>>,
+    /// `fence_after_ms`, as it was read when accounts of other proxies were last seen.
+    fence_after: Cell<Option<Duration>>,
 }
 
 impl Default for OwnAccounts {
@@ -57,6 +60,7 @@ impl Default for OwnAccounts {
             incarnation: Cell::default(),
             book: Arc::new(book),
             shards: RefCell::default(),
+            fence_after: Cell::default(),
         }
     }
 }

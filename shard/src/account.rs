@@ -8,6 +8,7 @@
 mod book;
 mod definer;
 mod ending;
+mod half_open;
 mod name;
 mod privileges;
 mod system;
@@ -15,6 +16,7 @@ mod system;
 pub use book::{AccountBook, AccountsOnShard, Credentials};
 pub use definer::Definer;
 pub use ending::end_other_sessions;
+pub use half_open::HalfOpenSearch;
 pub use name::{AccountId, AccountName};
 pub use system::{SYSTEM_DATABASE, lock_name, prepare_system};
 

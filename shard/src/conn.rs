@@ -18,6 +18,7 @@ use crate::net::NetStream;
 use crate::prepared::PreparedStatements;
 use crate::scratch::with_scratch;
 use crate::settings::Settings;
+use crate::threads::OpenThread;
 use crate::timeouts::Timeouts;
 use crate::tracked;
 use crate::verbs::transaction::Begun;
@@ -47,6 +48,7 @@ pub struct ServerConn {
     pub is_guest: bool,
     capabilities: u64,
     challenge: Challenge,
+    open: OpenThread,
     /// Its class.
     pub class: ConnClass,
     /// Settings that it has now.
@@ -148,6 +150,7 @@ impl ServerConn {
             capabilities: self.capabilities,
             names_all_changes: self.names_all_changes,
             challenge: self.challenge,
+            open: self.open,
         };
         let class = ConnClass {
             account: login.account,
@@ -178,6 +181,7 @@ impl ServerConn {
             version: l.version.into(),
             capabilities: l.capabilities,
             challenge: l.challenge,
+            open: l.open,
             class,
             settings: fresh,
             database: None,

@@ -23,6 +23,7 @@ pub mod rows;
 pub mod scan;
 pub mod scratch;
 pub mod settings;
+mod threads;
 pub mod timeouts;
 mod tracked;
 pub mod verbs;

@@ -4,6 +4,7 @@ use crate::account::{AccountId, AccountsOnShard};
 use crate::conn::ConnClass;
 use crate::error::ShardError;
 use crate::net::NetStream;
+use crate::threads::OpenThread;
 use crate::timeouts::Timeouts;
 use crate::tracked;
 use errors::AvailabilityError;
@@ -88,6 +89,7 @@ pub struct LoggedIn {
     pub names_all_changes: bool,
     /// What the server asked last.
     pub(crate) challenge: Challenge,
+    pub(crate) open: OpenThread,
 }
 
 /// What a password is proved against; another login on the same connection begins with it.
@@ -193,6 +195,8 @@ impl Login {
             return Err(self.refused(&err));
         }
         let greeting = Greeting::decode(&first).map_err(|e| self.unreachable(e))?;
+        // Before the server lists it under an account.
+        let open = OpenThread::new(self.shard.clone(), greeting.connection_id);
         let capabilities = class.capabilities(self.tls.is_some()) & greeting.capabilities;
         if self.tls.is_some() {
             self.start_tls(&mut wire, capabilities).await?;
@@ -208,6 +212,7 @@ impl Login {
             version: greeting.version,
             capabilities,
             challenge,
+            open,
         })
     }
 

@@ -1,6 +1,6 @@
 //! Keeps the accounts in place for as long as the proxy runs, and ends those of proxies that are gone.
 
-use super::{OwnAccounts, VISIT_TIME};
+use super::{OwnAccounts, VISIT_TIME, half_open};
 use crate::Cluster;
 use crate::definers::Definers;
 use crate::owner;
@@ -9,9 +9,11 @@ use catalog::Catalog;
 use meta::Service;
 use shard::account::Manager;
 use shard::{Login, ShardError, ShardHandle};
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
 
 /// How often the shards are searched for accounts that are missing or left over.
 const CLEAN_EVERY: Duration = Duration::from_secs(5);
@@ -22,7 +24,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub async fn keep(cluster: Arc<Cluster>, service: Rc<Service>, own: Rc<OwnAccounts>) {
     let mut cleaned = Instant::now();
     let definers = Rc::new(Definers::default());
+    let mut watches = HashMap::new();
     loop {
+        watch_new_shards(&cluster, &own, &mut watches);
         let now = service.registered();
         // What was changed before the registration was not held up for this proxy: no worker may use the
         // new accounts by an older catalog.
@@ -60,6 +64,19 @@ pub async fn keep(cluster: Arc<Cluster>, service: Rc<Service>, own: Rc<OwnAccoun
             cleaned = Instant::now();
         }
         let _ = tokio::time::timeout(LOOK_EVERY, own.book.asked()).await;
+    }
+}
+
+fn watch_new_shards(
+    cluster: &Arc<Cluster>,
+    own: &Rc<OwnAccounts>,
+    watches: &mut HashMap<String, JoinHandle<()>>,
+) {
+    watches.retain(|_, watch| !watch.is_finished());
+    for (name, _) in managed(cluster) {
+        let watch = half_open::watch(cluster.clone(), own.clone(), name.clone());
+        let start = || tokio::task::spawn_local(watch);
+        watches.entry(name).or_insert_with(start);
     }
 }
 
@@ -153,6 +170,8 @@ async fn clean_one(
     let Ok(state) = cluster.meta.state().await else {
         return Ok(true);
     };
+    let ms = state.setting("fence_after_ms").and_then(|v| v.parse().ok());
+    own.fence_after.set(ms.map(Duration::from_millis));
     for n in others {
         let is_gone = n <= state.last_incarnation && !state.incarnations.contains_key(&n);
         if is_gone && m.end(n).await? {

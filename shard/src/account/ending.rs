@@ -102,7 +102,7 @@ impl Manager {
         Ok(all)
     }
 
-    async fn kill(&mut self, thread: &str) -> Result<(), ShardError> {
+    pub(super) async fn kill(&mut self, thread: &str) -> Result<(), ShardError> {
         kill(&mut self.conn, thread).await
     }
 }
