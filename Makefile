@@ -1,7 +1,7 @@
 # The only entry: make quickstart, make test, make verify, make fix, make bench.
 
 SHELL := /bin/bash
-.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-bench-tools build test test-mysql compare verify fix bench fuzz sim chaos
+.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build test test-mysql compare verify fix bench fuzz sim chaos
 
 help:
 	@echo "make quickstart   private MariaDB shards, the proxy and a demo database on this machine"
@@ -12,7 +12,7 @@ help:
 	@echo "make fix          format, and repair what lints can"
 	@echo "make fuzz        packets, logins and statements, SECONDS_EACH=60 each"
 	@echo "make sim          commits, recovery and switches over model shards, SEEDS=10000"
-	@echo "make chaos        proxies, shards and messages lost at every step of COMMIT, ROUNDS=100"
+	@echo "make chaos        proxies, shards and messages lost at every step of COMMIT, INJECTIONS=100"
 	@echo "make bench        the proxy beside the server itself and haproxy"
 
 # Debian packages that are missing; as root, or with sudo.
@@ -32,7 +32,11 @@ install-servers:
 install-reading-tools:
 	-$(call install,chromium:chromium pt-query-digest:percona-toolkit promtool:prometheus)
 
-install-test-tools: install-servers install-reading-tools
+# For cuts in a real network; that test says so if it cannot run.
+install-network-tools:
+	-$(call install,tc:iproute2 nsenter:util-linux)
+
+install-test-tools: install-servers install-reading-tools install-network-tools
 	$(call install,python3:python3 pip3:python3-pip node:nodejs npm:npm go:golang-go javac:default-jdk-headless mvn:maven)
 	tests/clients/install.sh
 
@@ -82,9 +86,20 @@ bench: install-bench-tools build
 fuzz:
 	fuzz/run.sh
 
-# Proxies, shards and messages are lost at every step of COMMIT, on real servers; ROUNDS=100 of each.
-chaos: install-test-tools
-	SHARDWRIGHT_ATOMIC_ROUNDS=$${ROUNDS:-100} cargo test --test it -- atomic --test-threads 1
+# Proxies, shards and messages are lost at every step of COMMIT, on real servers: INJECTIONS=100 at each, as a
+# table. Then 50 kills under TPC-C in each mode, the time to resolve with default settings, cuts in a real
+# network, and ROUNDS=4 of the other workloads. Most of it is waiting, so more tests run at once than there are
+# cores. What the proxies log is in target/chaos.log.
+CHAOS := cargo test --release --test it
+chaos: install-servers install-network-tools
+	$(CHAOS) --no-run
+	@tests/servers/network.sh check || echo "NOT TESTED: cuts in a real network"
+	SHARDWRIGHT_INJECTIONS=$${INJECTIONS:-100} $(CHAOS) -- atomic::steps \
+	  --test-threads 4 --show-output 2>target/chaos.log
+	SHARDWRIGHT_ATOMIC_ROUNDS=25 $(CHAOS) -- atomic::tpcc atomic::network time_to_resolve \
+	  --test-threads 4 --show-output 2>>target/chaos.log
+	SHARDWRIGHT_ATOMIC_ROUNDS=$${ROUNDS:-4} $(CHAOS) -- atomic:: --test-threads 4 \
+	  --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve 2>>target/chaos.log
 
 # Commits and recovery over model shards with seeds; SEEDS=100000 for more.
 sim:

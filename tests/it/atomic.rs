@@ -1,7 +1,8 @@
 //! Transactions over several shards are there on all of them or on none: with a proxy, a shard or a message
 //! lost at each step of COMMIT, and whatever the client was told.
 //!
-//! More rounds: SHARDWRIGHT_ATOMIC_ROUNDS=100. Histories for Elle: SHARDWRIGHT_HISTORIES=folder.
+//! More rounds: SHARDWRIGHT_ATOMIC_ROUNDS=100; more faults at each step: SHARDWRIGHT_INJECTIONS=100.
+//! Histories for Elle: SHARDWRIGHT_HISTORIES=folder.
 
 mod appends;
 pub mod bed;
@@ -9,12 +10,15 @@ mod edn;
 pub mod facts;
 mod full_disk;
 mod history;
+mod ledger;
 pub mod line;
 mod losses;
+mod network;
 mod registers;
 mod resolution;
 mod retention;
 mod semi_sync;
+mod steps;
 mod tpcc;
 mod transfers;
 mod upgrade;

@@ -33,6 +33,32 @@ pub struct Server {
     pub manages: bool,
 }
 
+/// The network in which a proxy runs.
+pub struct Site {
+    /// What is put in front of its command.
+    pub enter: Vec<String>,
+    /// Where clients reach it.
+    pub host: &'static str,
+    /// A loopback address that it has there.
+    pub loopback: &'static str,
+}
+
+impl Site {
+    /// That of the test.
+    pub const HERE: Site = Site {
+        enter: Vec::new(),
+        host: "127.0.0.1",
+        loopback: "127.0.0.1",
+    };
+
+    fn command(&self, program: &str) -> Command {
+        let mut words = self.enter.iter().map(String::as_str).chain([program]);
+        let mut command = Command::new(words.next().unwrap());
+        command.args(words);
+        command
+    }
+}
+
 /// The shards of a quickstart.
 pub fn servers_of(cluster: &Cluster, shards: u16) -> Vec<Server> {
     let port = |n| std::fs::read_to_string(cluster.dir.join(format!("shards/s{n}/port"))).unwrap();
@@ -64,15 +90,17 @@ impl Configured {
         users: &str,
         settings: &[(&str, &str)],
     ) -> Configured {
-        Self::start_all(name, servers, users, "", settings)
+        Self::start_at(&Site::HERE, name, servers, users, "", settings)
     }
 
     /// The same with a `[meta]` section of these lines instead of an embedded node.
     pub fn start_with(name: &str, servers: &[Server], users: &str, meta: &str) -> Configured {
-        Self::start_all(name, servers, users, meta, &[])
+        Self::start_at(&Site::HERE, name, servers, users, meta, &[])
     }
 
-    fn start_all(
+    /// All of that, in any network.
+    pub fn start_at(
+        site: &Site,
         name: &str,
         servers: &[Server],
         users: &str,
@@ -86,23 +114,16 @@ impl Configured {
         let (port, admin, at) = (free_port(), free_port(), dir.display());
         let embedded = format!("dir = \"{at}/meta\"\n");
         let meta = if meta.is_empty() { &embedded } else { meta };
+        let Site { host, loopback, .. } = *site;
         let mut text = format!(
-            "[proxy]\nlisten = \"127.0.0.1:{port}\"\nhandshake_timeout_ms = 2000\n\
+            "[proxy]\nlisten = \"{host}:{port}\"\nhandshake_timeout_ms = 2000\n\
              explicit_ids = true\ntls_cert = \"{at}/cert.pem\"\n\
              tls_key = \"{at}/key.pem\"\n[meta]\n{meta}\
-             [admin]\nlisten = \"127.0.0.1:{admin}\"\n"
+             [admin]\nlisten = \"{loopback}:{admin}\"\n"
         );
         for (i, s) in servers.iter().enumerate() {
-            let (
-                n,
-                Server {
-                    port,
-                    user,
-                    password,
-                    manages,
-                },
-            ) = (i + 1, s);
-            let of = if *manages { "manager_" } else { "" };
+            let (n, port, user, password) = (i + 1, s.port, s.user, s.password);
+            let of = if s.manages { "manager_" } else { "" };
             writeln!(
                 text,
                 "[[shards]]\nname = \"s{n}\"\nhost = \"127.0.0.1\"\nport = {port}\n\
@@ -113,7 +134,8 @@ impl Configured {
         text.push_str(users);
         let file = dir.join("shardwright.toml");
         std::fs::write(&file, text).unwrap();
-        let mut child = Command::new(crate::binaries::SHARDWRIGHT)
+        let mut child = site
+            .command(crate::binaries::SHARDWRIGHT)
             .args(["proxy", "--config", file.to_str().unwrap()])
             .env("SHARDWRIGHT_ADMIN__DRIFT_CHECK_S", "1")
             .env("SHARDWRIGHT_ADMIN__CONNECTIONS_MAX", "20")
@@ -122,7 +144,7 @@ impl Configured {
             .spawn()
             .unwrap();
         let until = Instant::now() + START;
-        while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
+        while std::net::TcpStream::connect((host, port)).is_err() {
             assert!(Instant::now() < until, "the proxy does not listen");
             assert!(child.try_wait().unwrap().is_none(), "the proxy ended");
             std::thread::sleep(Duration::from_millis(20));
@@ -140,6 +162,11 @@ impl Configured {
     /// Its process.
     pub fn pid(&self) -> i32 {
         self.child.id() as i32
+    }
+
+    /// True if its process is gone.
+    pub fn has_ended(&mut self) -> bool {
+        self.child.try_wait().unwrap().is_some()
     }
 
     /// Its configuration file.

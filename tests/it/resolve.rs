@@ -126,6 +126,7 @@ async fn home_decides_while_it_answers() {
     let status = format!("SHOW TRANSACTION STATUS '{gid}'");
     let status: (String, String, String, String) = c.query_first(status).await.unwrap().unwrap();
     assert_eq!(status.2, "ABORTED");
+    assert_eq!(json(cluster(), &["txn", "show", &gid])["status"], "ABORTED");
     drop(conns);
     for (sql, code) in [
         ("RESOLVE TRANSACTION 'x' KEEP", 1210),

@@ -242,6 +242,8 @@ fn it_finds_planted_faults() {
         (compensating, Bug::DecidesInAnotherTransaction),
         (xa, Bug::PreparesNothing),
         (compensating, Bug::UndoesApart),
+        (xa, Bug::HomeCommitsFirst),
+        (compensating, Bug::HomeCommitsFirst),
     ] {
         let found = (0..2000).find(|seed| run(*seed, mode, Some(bug)).is_err());
         assert!(found.is_some(), "{mode:?} {bug:?}");

@@ -3,7 +3,7 @@
 use super::line::{Act, Trap, Traps};
 use super::{ON_ITS_WAY, SETTLED};
 use crate::cluster::{Cluster, connect_as, try_connect};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{Configured, Site, servers_of, verifiers};
 use crate::failures::Victim;
 use crate::folder::Folder;
 use crate::shardctl::json;
@@ -47,6 +47,22 @@ impl Bed {
 
     /// With so many shards, and more arguments of the quickstart.
     pub async fn with(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Bed {
+        let bed = Bed::without_lines(name, mode, shards, more).await;
+        for (n, server) in bed.ports.iter().enumerate() {
+            let name = format!("s{}", n + 1);
+            let pid_file = bed.cluster.dir.join(format!("shards/{name}/pid"));
+            let port = bed.traps.line_to(*server, pid_file).await.to_string();
+            let add = ["shard", "add", &name, "127.0.0.1", "--port", &port, "--yes"];
+            json(&bed.cluster, &add);
+        }
+        // The cluster's own proxy follows the shards to their new addresses.
+        bed.set_up(&["SELECT COUNT(*) FROM moves".to_string()])
+            .await;
+        bed
+    }
+
+    /// The same with proxies that reach the servers themselves, so that no trap springs.
+    pub async fn without_lines(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Bed {
         let cluster = Cluster::start(name, shards, &[&["--meta", "1"], more].concat());
         let (traps, mut behind) = (Traps::default(), Vec::new());
         let mut c = crate::cluster::connect(cluster.port).await;
@@ -55,29 +71,8 @@ impl Bed {
         let table = "CREATE TABLE moves (k INT, tx BIGINT, PRIMARY KEY (k, tx)) SHARD BY HASH (k)";
         c.query_drop(table).await.unwrap();
         let keys = keys_of(&mut c, shards).await;
-        for (n, server) in servers_of(&cluster, shards).iter().enumerate() {
+        for server in servers_of(&cluster, shards) {
             behind.push(connect_as(server.port, "root", "").await);
-            let name = format!("s{}", n + 1);
-            let pid_file = cluster.dir.join(format!("shards/{name}/pid"));
-            let port = traps.line_to(server.port, pid_file).await;
-            json(
-                &cluster,
-                &[
-                    "shard",
-                    "add",
-                    &name,
-                    "127.0.0.1",
-                    "--port",
-                    &port.to_string(),
-                    "--yes",
-                ],
-            );
-        }
-        // The cluster's own proxy follows the shards to their new addresses.
-        let until = Instant::now() + SETTLED;
-        while let Err(e) = c.query_drop("SELECT COUNT(*) FROM moves").await {
-            assert!(Instant::now() < until, "{e}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let servers = (1..=shards).map(|n| Victim::of(&cluster, &format!("s{n}")));
         let servers = servers.collect();
@@ -101,8 +96,14 @@ impl Bed {
 
     /// Runs statements at the cluster's own proxy, which may still follow the shards to their addresses.
     pub async fn set_up(&self, statements: &[String]) {
-        let mut c = crate::cluster::connect(self.cluster.port).await;
         let until = Instant::now() + SETTLED;
+        let mut c = loop {
+            match try_connect(self.cluster.port, "root", "").await {
+                Ok(c) => break c,
+                Err(e) => assert!(Instant::now() < until, "{e}"),
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        };
         for sql in ["USE bank".to_string()].iter().chain(statements) {
             while let Err(e) = c.query_drop(sql).await {
                 assert!(Instant::now() < until, "{sql}: {e}");
@@ -118,6 +119,11 @@ impl Bed {
 
     /// One more proxy with these lines in `[transactions]`.
     pub fn proxy_with(&mut self, settings: &str) -> Configured {
+        self.proxy_at(&Site::HERE, settings)
+    }
+
+    /// The same in any network; other sections may follow the lines.
+    pub fn proxy_at(&mut self, site: &Site, settings: &str) -> Configured {
         self.proxies += 1;
         let name = format!("p{}", self.proxies);
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
@@ -131,10 +137,11 @@ impl Bed {
         );
         let [native, _] = verifiers("pw");
         let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-        let settings = format!("[transactions]\n{settings}mode = \"{}\"\n", self.mode);
+        let settings = format!("[transactions]\nmode = \"{}\"\n{settings}", self.mode);
         let mut servers = servers_of(&self.cluster, self.ports.len() as u16);
         servers.iter_mut().for_each(|s| s.manages = true);
-        Configured::start_with(&name, &servers, &format!("{settings}{users}"), &meta)
+        let text = format!("{settings}{users}");
+        Configured::start_at(site, &name, &servers, &text, &meta, &[])
     }
 
     /// What a proxy sends at each step of COMMIT.

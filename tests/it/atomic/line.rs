@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -50,6 +51,7 @@ pub struct Trap {
 #[derive(Clone, Default)]
 pub struct Traps {
     armed: Arc<Mutex<VecDeque<Trap>>>,
+    awaits_whole_answers: Arc<AtomicBool>,
 }
 
 /// One server, and until when nothing passes to or from it.
@@ -75,6 +77,16 @@ impl Line {
 impl Traps {
     pub fn arm(&self, traps: impl IntoIterator<Item = Trap>) {
         *self.armed.lock().unwrap() = traps.into_iter().collect();
+    }
+
+    /// Takes the traps away; how many had not sprung.
+    pub fn disarm(&self) -> usize {
+        std::mem::take(&mut *self.armed.lock().unwrap()).len()
+    }
+
+    /// From now on a request counts as done when its last statement is, not with the first byte of an answer.
+    pub fn await_whole_answers(&self) {
+        self.awaits_whole_answers.store(true, Ordering::Relaxed);
     }
 
     /// Waits until all traps have sprung; false if they have not in time.
@@ -145,7 +157,10 @@ impl Traps {
                     }
                     server.write_all(&up[..n]).await?;
                     if let Some(after @ (Act::LoseAnswer | Act::KillAfter(_) | Act::KillServerAfter)) = act {
-                        let _ = server.read(&mut down).await?;
+                        match self.awaits_whole_answers.load(Ordering::Relaxed) {
+                            true => whole_answer(&mut server).await?,
+                            false => drop(server.read(&mut down).await?),
+                        }
                         line.befall_after(after);
                         return Ok(());
                     }
@@ -206,6 +221,20 @@ impl Line {
             _ => {}
         }
     }
+}
+
+/// Waits until a server has done all that it was sent: its error quotes the nonsense that is sent behind.
+async fn whole_answer(server: &mut TcpStream) -> std::io::Result<()> {
+    const NONSENSE: &[u8] = b"end_of_the_answer";
+    let head = [NONSENSE.len() as u8 + 1, 0, 0, 0, 3];
+    server.write_all(&[&head, NONSENSE].concat()).await?;
+    let mut answer = Vec::new();
+    while !answer.windows(NONSENSE.len()).any(|w| w == NONSENSE) {
+        if server.read_buf(&mut answer).await? == 0 {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn read_pid(file: &Path) -> i32 {

@@ -50,8 +50,10 @@ async fn time_to_resolve_what_a_killed_proxy_left() {
         times.sort();
         let (n, shortest) = (times.len(), times[0]);
         let (median, longest) = (times[n / 2], times[n - 1]);
+        let p99 = times[(n * 99).div_ceil(100) - 1];
         println!(
-            "{mode}: {n} kills, resolved after {shortest:.2?} to {longest:.2?}, median {median:.2?}"
+            "{mode}: {n} kills, resolved after {shortest:.2?} to {longest:.2?}, median {median:.2?}, \
+             p99 {p99:.2?}"
         );
     }
     bed.cluster.stop();

@@ -53,6 +53,8 @@ pub(crate) enum Bug {
     PreparesNothing,
     /// What has committed before home is taken back apart from the mark that says so.
     UndoesApart,
+    /// Home commits with the decision before the others have done their part.
+    HomeCommitsFirst,
 }
 
 /// How branches wait for their home.
@@ -158,6 +160,10 @@ impl Shards {
         if fate == Fate::Late {
             self.be_late(xid.gid, xid.shard, Late::Prepare);
         }
+        let (home, gid) = (xid.gid.home(), xid.gid);
+        if self.bug == Some(Bug::HomeCommitsFirst) && self.at(home).open.contains(&gid) {
+            self.at(home).decide(gid, false);
+        }
         let (lies, mode) = (self.bug == Some(Bug::PreparesNothing), self.mode);
         let shard = self.at(xid.shard);
         Self::answer(fate, || match lies {
@@ -172,8 +178,12 @@ impl Shards {
             self.be_late(gid, shard, Late::Decide);
         }
         let apart = self.bug == Some(Bug::DecidesInAnotherTransaction);
+        let was_first = self.bug == Some(Bug::HomeCommitsFirst);
         let home = self.at(shard);
-        Self::answer(fate, || home.decide(gid, apart))
+        Self::answer(fate, || match home.decisions.get(&gid) {
+            Some(Decision::Committed) if was_first => BranchAnswer::Done,
+            _ => home.decide(gid, apart),
+        })
     }
 
     /// Requests arrive that nobody waits for any more.
