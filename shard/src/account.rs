@@ -16,7 +16,7 @@ mod system;
 pub use book::{AccountBook, AccountsOnShard, Credentials};
 pub use definer::Definer;
 pub use ending::end_other_sessions;
-pub use half_open::HalfOpenSearch;
+pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
 pub use system::{SYSTEM_DATABASE, lock_name, prepare_system};
 

@@ -33,35 +33,36 @@ pub(super) async fn watch(cluster: Arc<Cluster>, own: Rc<OwnAccounts>, shard: St
             Err(error) => Err(error),
         };
         match searched {
-            Ok(search) => kept = Some((login, search)),
+            Ok(search) => kept = search.map(|search| (login, search)),
             Err(error) => tracing::debug!(shard, %error, "half-open connections were not searched"),
         }
     }
 }
 
+/// Gives the search back, unless it may be on another server than the one that has the address by now.
 async fn end_found(
     cluster: &Cluster,
     own: &OwnAccounts,
     manager: &Login,
     mut search: HalfOpenSearch,
-) -> Result<HalfOpenSearch, ShardError> {
-    // Before the search, which then fails if the server has started again and given the ids to others.
-    let manager = match search.has_suspects() {
-        true => Some(Manager::connect(manager).await?),
-        false => None,
-    };
+) -> Result<Option<HalfOpenSearch>, ShardError> {
     let silence = own.fence_after.get().unwrap_or(Duration::MAX);
     let found = search.next(silence).await?;
-    if let Some(mut m) = manager
-        && !found.is_empty()
-        && m.belongs_to(&cluster.catalog().cluster).await?
-    {
-        m.end_threads(&found).await?;
-        tracing::warn!(
-            shard = search.shard(),
-            threads = ?found,
-            "ended connections whose proxy was cut off from the shard"
-        );
+    if found.is_empty() {
+        return Ok(Some(search));
     }
-    Ok(search)
+    let mut m = Manager::connect(manager).await?;
+    if !m.belongs_to(&cluster.catalog().cluster).await? {
+        return Ok(Some(search));
+    }
+    let ended = m.end_threads(&found).await?;
+    if ended.is_empty() {
+        return Ok(None);
+    }
+    tracing::warn!(
+        shard = &*manager.shard,
+        threads = ?ended,
+        "ended connections whose proxy was cut off from the shard"
+    );
+    Ok(Some(search))
 }
