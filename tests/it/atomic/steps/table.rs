@@ -71,7 +71,7 @@ const IMAGED_WRITE: &str = "SET @shardwright_gid = X'";
 const MONEY: &str = "SET money = money +";
 const PROVISIONAL_COMMIT: &str = "INSERT INTO shardwright_sys.provisional";
 const DECISION: &str = "'committed', SYSDATE";
-const WORD: &str = "GET_LOCK(CONCAT('shardwright_stays_";
+const WORD: &str = "GET_LOCK('shardwright_stays_";
 const FORGET_MARKS: &str = "FOR UPDATE SKIP LOCKED";
 const FORGET_IMAGES: &str = "WHERE undo_gid IN";
 const FORGET_BRANCHES: &str = "provisional WHERE gid IN";
