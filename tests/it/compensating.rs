@@ -1,7 +1,7 @@
 //! Transactions over several shards without XA, as clients see them.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
-use crate::configured::{Configured, servers_of, verifiers};
+use crate::configured::{Configured, Server, servers_of, verifiers};
 use crate::protocol::Raw;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -513,6 +513,23 @@ async fn who_has_replicas_is_served_without_xa() {
     );
     let xa = "SET shardwright_transaction_mode = xa";
     assert_eq!(error_of(&mut c, xa).await.0, 1235);
+    xa_with_replicas_lifts_the_refusal(&servers, xa).await;
     drop(replicas);
     cluster.stop();
+}
+
+async fn xa_with_replicas_lifts_the_refusal(servers: &[Server], xa: &str) {
+    let [native, _] = verifiers("pw");
+    for is_set in [false, true] {
+        let text = format!(
+            "[transactions]\nxa_with_replicas = {is_set}\n\
+             [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
+        );
+        let proxy = Configured::start(&format!("xa-with-replicas-{is_set}"), servers, &text);
+        let mut c = connect_as(proxy.port, "app", "pw").await;
+        match is_set {
+            true => run(&mut c, &[xa]).await,
+            false => assert!(error_of(&mut c, xa).await.1.contains("xa_with_replicas")),
+        }
+    }
 }

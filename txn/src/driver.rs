@@ -108,7 +108,8 @@ struct Conns(BTreeMap<ShardId, ServerConn>, ProvisionalBranches);
 impl Recovering {
     /// Runs for as long as the proxy does.
     pub async fn run(self) {
-        let forget = self.board.finished.run(&self.shards, &*self.meta);
+        let kept = self.config.images_kept();
+        let forget = self.board.finished.run(&self.shards, &*self.meta, kept);
         tokio::join!(self.recover(), forget);
     }
 

@@ -9,7 +9,7 @@ use crate::objects::run;
 use crate::undo::twins::Account;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The shortest time for which decisions are kept.
 const KEPT: Duration = Duration::from_secs(2);
@@ -216,4 +216,34 @@ async fn abandoned_images_go(bed: &mut Bed) {
         &[&format!("RESOLVE TRANSACTION '{in_doubt}' UNDO")],
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn triggers_go_when_no_transaction_has_needed_them_and_come_again() {
+    let mut bed = Bed::without_lines("unneeded", "compensating", 2, &[]).await;
+    // The least there is.
+    let proxy = bed.proxy_with("images_kept_s = 20\n");
+    let mut c = log_in(proxy.port).await.unwrap();
+    let made = "SELECT (SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'bank') + \
+                (SELECT COUNT(*) FROM information_schema.TABLES \
+                WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_NAME REGEXP '^(undo|guard)_')";
+    let has_any = async |shard: &mut Conn| shard.query_first(made).await.unwrap() != Some(0);
+    transaction(&mut c, &bed.keys, 1).await.unwrap();
+    assert!(has_any(&mut bed.behind[1]).await);
+    let until = Instant::now() + 3 * SETTLED;
+    while has_any(&mut bed.behind[1]).await {
+        assert!(Instant::now() < until, "the triggers stay");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let needed = "SELECT COUNT(*) FROM shardwright_sys.imaged WHERE needed_until > NOW()";
+    assert_eq!(bed.behind[1].query_first(needed).await.unwrap(), Some(0));
+    // The same worker, which must not rely on what it has found before.
+    while let Err(e) = transaction(&mut c, &bed.keys, 2).await {
+        assert!(Instant::now() < until + SETTLED, "{e}");
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+    assert!(has_any(&mut bed.behind[1]).await);
+    assert!(has_committed(&mut bed, 2).await);
+    drop((c, proxy));
+    bed.cluster.stop();
 }

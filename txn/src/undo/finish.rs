@@ -26,6 +26,8 @@ const FAILING_MAX: Duration = Duration::from_secs(5);
 /// How often marks and images without a provisional branch are looked for (their transaction was on one shard
 /// alone, and its proxy died before it forgot them), and tables that need none any more.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
+/// Where images are kept for a short time it is more often: so many times within that time.
+const SWEEPS_WHILE_KEPT: u32 = 4;
 /// Between two sweeps that writers ask for.
 const SWEEP_AGAIN: Duration = Duration::from_millis(500);
 /// How old a transaction is whose images are swept.
@@ -101,7 +103,12 @@ impl FinishedBranches {
     }
 
     /// Runs for as long as the proxy does. What fails is left to recovery.
-    pub async fn run(&self, shards: &ShardDirectory, meta: &dyn MetaService) {
+    pub async fn run(
+        &self,
+        shards: &ShardDirectory,
+        meta: &dyn MetaService,
+        images_kept: Duration,
+    ) {
         let (mut served, mut serving) = (BTreeSet::new(), FuturesUnordered::new());
         let serve = async {
             loop {
@@ -119,15 +126,16 @@ impl FinishedBranches {
                 }
             }
         };
-        tokio::join!(serve, self.sweep(shards, meta));
+        let every = SWEEP_EVERY.min(images_kept / SWEEPS_WHILE_KEPT);
+        tokio::join!(serve, self.sweep(shards, meta, every));
     }
 
-    async fn sweep(&self, shards: &ShardDirectory, meta: &dyn MetaService) {
+    async fn sweep(&self, shards: &ShardDirectory, meta: &dyn MetaService, every: Duration) {
         let mut swept = Instant::now();
         loop {
-            let until = SWEEP_EVERY.saturating_sub(swept.elapsed());
+            let until = every.saturating_sub(swept.elapsed());
             let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
-            let is_due = swept.elapsed() >= SWEEP_EVERY;
+            let is_due = swept.elapsed() >= every;
             for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
                 match (sweep(handle.strongest(), is_due).await, shard) {
