@@ -134,6 +134,10 @@ async fn ask(
     commit.next(&[(gid.home(), answer)])
 }
 
+/// Time for a server to close a lost connection. An XA COMMIT that meets MariaDB in the middle of that is
+/// answered with OK and commits nothing (docs/limits.md). This makes it rare, not impossible.
+const CLOSING: Duration = Duration::from_millis(100);
+
 /// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads
 /// what it wrote. A shard that is down or cannot be reached is left to recovery.
 async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch]) {
@@ -149,6 +153,7 @@ async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch
         {
             return Ok(());
         }
+        tokio::time::sleep(CLOSING).await;
         let mut conn = worker.own_conn(&catalog, shard).await?;
         while !txn::driver::commit_prepared(&mut conn, Xid { gid, shard }).await? {
             tokio::time::sleep(COMMIT_AGAIN).await;
