@@ -128,10 +128,13 @@ impl Recovering {
             let _ = tokio::time::timeout(interval, asked).await;
             let catalog = self.meta.watch().borrow().clone();
             let forgets = forgot.elapsed() > FORGET_EVERY.min(self.config.decisions_kept());
-            let clocks = match forgets {
+            let mut clocks = match forgets {
                 true => self.clocks(&catalog, &mut conns).await,
                 false => None,
             };
+            if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
+                (clocks, forgot) = (None, Instant::now());
+            }
             let all_listed = self
                 .search(&catalog, &mut conns, &mut recovery, began)
                 .await;
@@ -342,6 +345,28 @@ impl Recovering {
             Ok(false) => {}
             Err(error) => tracing::warn!(%gid, %error, "a provisional branch was not ended"),
         }
+    }
+
+    /// True if a shard may have a prepared branch that it does not list, and that will need its decision.
+    /// MariaDB loses the name of one that is ended while its connection closes, until the next start.
+    async fn may_hide_branches(&self, catalog: &Catalog, conns: &mut Conns) -> bool {
+        let age_s = self.config.decisions_relied_on().as_secs();
+        for shard in catalog.shard_ids() {
+            let Some(conn) = self.conn(catalog, conns, shard).await else {
+                return true;
+            };
+            match conn.has_detached_transaction(age_s).await {
+                Ok(false) => continue,
+                Ok(true) => tracing::error!(
+                    shard = catalog.shard_name(shard),
+                    "a transaction without a connection keeps its locks, and no decision is forgotten \
+                     meanwhile: end it if XA RECOVER lists it on the shard, else restart that server"
+                ),
+                Err(error) => tracing::debug!(%error, "old decisions stay"),
+            }
+            return true;
+        }
+        false
     }
 
     /// The time of each shard, in seconds since 1970; `None` if one cannot be asked.

@@ -13,6 +13,8 @@ use wire::reply::ErrPacket;
 pub(crate) const COMMIT_ROLE: &str = "shardwright_commit";
 /// ER_DUP_ENTRY.
 const DUPLICATE: u16 = 1062;
+/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
+const NO_PRIVILEGE: u16 = 1227;
 /// XAER_NOTA.
 const UNKNOWN_XID: u16 = 1397;
 /// XA_RBROLLBACK: it is rolled back, as it had changed nothing.
@@ -154,6 +156,20 @@ impl ServerConn {
                 ended(&err).ok_or(ShardError::Server { shard, err })
             }
             Err(e) => Err(e),
+        }
+    }
+
+    /// True if InnoDB has a transaction without a connection that is older than `age_s`, whether XA RECOVER
+    /// lists it or not. False if the account may not know (PROCESS).
+    pub async fn has_detached_transaction(&mut self, age_s: u64) -> Result<bool, ShardError> {
+        // The table is in the time zone of the server's system, whatever the session's is.
+        let sql = format!(
+            "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = 0 \
+             AND trx_started < CONVERT_TZ(UTC_TIMESTAMP() - INTERVAL {age_s} SECOND, '+00:00', 'SYSTEM')"
+        );
+        match self.run_own(&sql).await {
+            Err(ShardError::Server { err, .. }) if err.code == NO_PRIVILEGE => Ok(false),
+            answer => Ok(answer?.number() != Some(0)),
         }
     }
 

@@ -62,6 +62,25 @@ async fn has_committed(bed: &mut Bed, n: u32) -> bool {
     bed.settled().await[1].contains(&u64::from(n))
 }
 
+/// A server that has lost the name of a branch shows this much of it: a transaction without a connection.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn decisions_stay_while_a_shard_may_hide_a_branch() {
+    let mut bed = Bed::new("retention-hidden", "xa").await;
+    let (mut home, mut c) = (connect(bed.ports[0]).await, connect(bed.ports[1]).await);
+    let insert = format!("INSERT INTO bank.moves VALUES ({}, 1)", bed.keys[1]);
+    let steps = ["XA START 'x'", &insert, "XA END 'x'", "XA PREPARE 'x'"];
+    run(&mut c, &steps).await;
+    c.disconnect().await.unwrap();
+    decided(&mut home, 1, "committed", 1).await;
+    tokio::time::sleep(KEPT).await;
+    let _proxy = bed.proxy_with(&forgetful());
+    tokio::time::sleep(3 * KEPT).await;
+    assert!(is_kept(&mut home, 1).await);
+    run(&mut bed.behind[1], &["XA ROLLBACK 'x'"]).await;
+    comes_to(&mut home, &decisions(1), 0).await;
+    bed.cluster.stop();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_go_when_no_branch_needs_them() {
     let mut bed = Bed::new("retention", "xa").await;
