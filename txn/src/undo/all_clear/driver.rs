@@ -42,7 +42,9 @@ pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>, has_images: 
     loop {
         has_images.notified().await;
         while let Some(login) = login() {
-            match term(&login).await {
+            // A server that is frozen ends no statement, and the shard may get another.
+            let ended = tokio::time::timeout(2 * TERM, term(&login)).await;
+            match ended.unwrap_or(Ok(true)) {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => {
