@@ -20,7 +20,7 @@ const IN_DOUBT: u16 = 1180;
 /// Where a client logs in: host, port, user, password.
 pub type Door = (&'static str, u16, &'static str, &'static str);
 
-/// The tables of one mode, and what clients were told of their transfers.
+/// The tables of one mode, and the answers that clients got to their transfers.
 #[derive(Clone)]
 pub struct Ledger {
     pub mode: &'static str,
@@ -104,7 +104,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Commits what has begun well, and notes what the client is told.
+    /// Commits what has begun well, and notes the answer.
     pub async fn end(&self, c: &mut Conn, tx: u64, begun: Result<(), Error>) -> Result<(), Error> {
         let (was_sent, ended) = match begun {
             Ok(()) => (true, c.query_drop("COMMIT").await),
@@ -171,7 +171,7 @@ impl Ledger {
         entries.into_iter().map(|(_, tx)| tx).collect()
     }
 
-    /// The shards agree with each other and with what clients were told; the transfers that they have.
+    /// The shards agree with each other and with the answers to clients; the transfers that they have.
     pub async fn audit(&self, bed: &mut Bed, what: &str) -> BTreeSet<u64> {
         let there = self.of_shard(&mut bed.behind[0], 0, what).await;
         for (shard, c) in bed.behind.iter_mut().enumerate().skip(1) {
