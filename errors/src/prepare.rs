@@ -72,4 +72,9 @@ area! {
     SetStatement { only: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "SET STATEMENT ... FOR is supported for {only}; SET the variable, run the statement, and SET it \
          back";
+
+    /// MySQL's `/*+ SET_VAR(...) */`: every step of a statement over several shards must follow it.
+    SetVarHint { only: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "in a statement that does not go to one shard as it is, SET_VAR is supported for {only}; SET the \
+         variable, run the statement, and SET it back";
 }

@@ -46,6 +46,12 @@ area! {
         "{table} cannot be copied to another shard, which this statement needs: {why}; give the sharding \
          key as a constant";
 
+    /// On MySQL shards. Its text alone would make doubles and strings of decimals, dates and bytes.
+    InexactJson { why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "a JSON document cannot be copied to another shard as it is, which this statement needs: {why}; \
+         give the sharding key as a constant, or store the document as its text says it: \
+         CAST(CAST(... AS CHAR) AS JSON)";
+
     /// Both tables would have to be on one shard, or be sharded by the same key.
     DifferentShards { left: String, right: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{left} and {right} live on different shards and cannot be combined yet; read one after the \

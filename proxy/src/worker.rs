@@ -70,7 +70,7 @@ pub(crate) struct Worker {
     pub long_groups: RefCell<HashSet<DigestId>>,
     /// When locking reads with LIMIT last met other sessions at their first rows; that outlives plans too.
     pub contended: RefCell<HashMap<StatementOnTables, Instant>>,
-    /// What servers said of variables in SET STATEMENT, by their text.
+    /// What servers said of variables in SET STATEMENT and in hints, by their text.
     pub statement_variables: RefCell<HashMap<Box<[u8]>, Assigned>>,
     /// Equal settings are one value.
     pub interner: RefCell<Interner>,

@@ -277,7 +277,7 @@ impl Lane {
         let serving = self.shared.serving(table);
         let sql = format!(
             "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
-            table.columns
+            table.selected
         );
         for source in sources {
             self.copy_answer(table, source, &sql).await?;
@@ -357,7 +357,7 @@ impl Lane {
         };
         let sql = format!(
             "SELECT {} FROM {} WHERE {}{lock}",
-            table.columns,
+            table.selected,
             shared.serving(table),
             table.key.between(low.as_deref(), high.as_deref())
         );

@@ -5,6 +5,7 @@ use catalog::guest::Translation;
 use catalog::reshard::Moved;
 use schema::translate::has_other_collation;
 use sql::ident::quote_name;
+use sql::json_document;
 use std::sync::Arc;
 
 /// A table on its way from one kind of server to the other.
@@ -83,6 +84,16 @@ fn part(c: &Column) -> String {
     format!("IFNULL(OCTET_LENGTH({name}), -1), {value}")
 }
 
+/// How a column is read to be copied. MariaDB's documents are texts. One that cannot be copied as it is
+/// arrives as its text, and its fingerprint then names the row.
+pub(crate) fn selected(c: &Column, is_crossing: bool) -> String {
+    let name = quote_name(&c.name);
+    match c.base_type() == "json" && !is_crossing {
+        true => json_document::selected(&name),
+        false => name,
+    }
+}
+
 /// An expression that is equal for equal rows, and for others nearly never.
 pub(crate) fn fingerprint(table: &TableDefinition, crossing: Option<&Crossing>) -> String {
     let of_column = |c: &Column| match crossing {
@@ -90,11 +101,8 @@ pub(crate) fn fingerprint(table: &TableDefinition, crossing: Option<&Crossing>) 
         None if c.generated.is_some() => None,
         // MySQL's documents may hold dates, decimals and bytes, of which their text makes other values.
         None if c.base_type() == "json" => {
-            let name = quote_name(&c.name);
-            Some(format!(
-                "{}, {name} = CAST(CAST({name} AS CHAR) AS JSON)",
-                part(c)
-            ))
+            let types = json_document::types_of(&quote_name(&c.name));
+            Some(format!("{}, SHA2({types}, 256)", part(c)))
         }
         None => Some(part(c)),
     };

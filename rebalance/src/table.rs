@@ -1,7 +1,7 @@
 //! The tables of a job, in the direction in which rows are copied now.
 
 use crate::cascade::{self, Cascade};
-use crate::fingerprint::{Crossing, fingerprint};
+use crate::fingerprint::{Crossing, fingerprint, selected};
 use crate::foreign;
 use crate::key::PrimaryKey;
 use crate::moves::{concerned, shards_with};
@@ -22,6 +22,8 @@ pub(crate) struct MovingTable {
     pub key: PrimaryKey,
     /// The columns that are stored, quoted, with commas.
     pub columns: String,
+    /// The select list that reads them to be copied.
+    pub selected: String,
     /// See [`fingerprint`].
     pub fingerprint: String,
     /// Its next copy is on the other kind of server.
@@ -196,6 +198,7 @@ fn table(
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
     let stored = definition.columns.iter().filter(|c| c.generated.is_none());
+    let selected = Vec::from_iter(stored.clone().map(|c| selected(c, crossing.is_some())));
     let stored: Vec<&str> = stored.map(|c| c.name.as_str()).collect();
     let sharding = match &to {
         Placement::Sharded(s) => &s.key[..],
@@ -212,6 +215,7 @@ fn table(
         id: table.id,
         key,
         columns: columns.join(", "),
+        selected: selected.join(", "),
         fingerprint: fingerprint(definition, crossing.as_ref()),
         crossing,
         sharding_columns: sharding_columns.collect::<Result<_, _>>()?,

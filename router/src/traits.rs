@@ -3,6 +3,7 @@
 use crate::functions;
 use crate::names::has_column_list;
 use crate::stored_function::StoredCalls;
+use sql::hint::set_vars;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 
@@ -70,6 +71,8 @@ pub struct Traits {
     pub last_value: bool,
     /// A session value called by its name in quotes, where the proxy does not put it in.
     pub quoted_session_value: bool,
+    /// A SET_VAR hint that may change what it answers or does.
+    pub hints_variables: bool,
     /// What is known of the stored functions that it calls.
     pub stored_calls: StoredCalls,
 }
@@ -150,6 +153,7 @@ impl Traits {
                     out.reads_user_variables = true;
                 }
                 TokenKind::SysVar => out.system_variable(&text[t.range()]),
+                TokenKind::Hint => out.hints_variables |= !set_vars(&text[t.range()]).is_empty(),
                 _ => {}
             }
         }

@@ -10,6 +10,7 @@ mod definer;
 mod ending;
 mod half_open;
 mod name;
+mod own_variables;
 mod privileges;
 mod system;
 

@@ -5,8 +5,9 @@ use crate::error::ShardError;
 use catalog::TableName;
 use sql::ident::quote_names;
 use sql::insert::InsertVerb;
+use sql::json_document::{self, Document, DocumentForm};
 use wire::cells::RowShape;
-use wire::column::ResultColumn;
+use wire::column::{ResultColumn, column_type};
 use wire::command::execute::{ParamList, has_length, param_kind};
 use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
@@ -32,6 +33,12 @@ pub struct Batch {
     rows_max: usize,
     params: ParamList,
     bytes: usize,
+    /// Values so far, of all rows.
+    values: usize,
+    /// What stands for some of them instead of `?`, by their numbers.
+    expressions: Vec<(usize, String)>,
+    /// See [`Self::inexact`].
+    inexact: Option<&'static str>,
     /// The statement for a full batch, prepared once.
     full: Option<u32>,
     /// An INSERT is on its way.
@@ -56,6 +63,9 @@ impl Batch {
             rows_max: (PARAMS_MAX / width.max(1)).max(1),
             params: ParamList::default(),
             bytes: 0,
+            values: 0,
+            expressions: Vec::new(),
+            inexact: None,
             full: None,
             is_sent: false,
         }
@@ -87,6 +97,15 @@ impl Batch {
     /// Adds a value to the row that comes next, or behind the last one.
     pub fn push(&mut self, column: &ResultColumn, cell: Option<&[u8]>) {
         let kind = param_kind(column);
+        let cell = match cell {
+            Some(value) if column.name == json_document::COLUMN => Some(self.document(value)),
+            Some(_) if column.kind == column_type::JSON => {
+                self.inexact = Some("the catalog does not have its column as JSON");
+                cell
+            }
+            _ => cell,
+        };
+        self.values += 1;
         match cell {
             Some(bytes) if has_length(kind[0]) => {
                 let mut encoded = Vec::with_capacity(bytes.len() + 9);
@@ -95,6 +114,41 @@ impl Batch {
             }
             cell => self.params.push(kind, cell, false),
         }
+    }
+
+    /// The text of a JSON document that came with its types.
+    fn document<'v>(&mut self, value: &'v [u8]) -> &'v [u8] {
+        let Document { text, form } = Document::read(value);
+        match form {
+            DocumentForm::Text => {}
+            DocumentForm::Expression { sql, cost } => {
+                self.bytes += cost;
+                self.expressions.push((self.values, sql));
+            }
+            DocumentForm::Inexact(why) => self.inexact = Some(why),
+        }
+        text
+    }
+
+    /// Why a JSON document that was added may arrive otherwise than it was, if one may.
+    pub fn inexact(&self) -> Option<&'static str> {
+        self.inexact
+    }
+
+    /// The rows as a statement has them.
+    fn rows_text(&self) -> String {
+        if let Some(condition) = &self.row {
+            return vec![&**condition; self.rows].join(" OR ");
+        }
+        if self.width == 0 {
+            return vec!["()"; self.rows].join(",");
+        }
+        let mut values = vec!["?"; self.values];
+        for (n, sql) in &self.expressions {
+            values[*n] = sql;
+        }
+        let rows = values.chunks(self.width);
+        Vec::from_iter(rows.map(|row| format!("({})", row.join(",")))).join(",")
     }
 
     /// The row has all its values, of so many bytes.
@@ -123,15 +177,12 @@ impl Batch {
         if self.rows == 0 {
             return Ok(());
         }
-        let (rows, full) = (self.rows, self.rows == self.rows_max);
+        let full = self.rows == self.rows_max && self.expressions.is_empty();
         let known = self.full.filter(|_| full);
         let id = match known {
             Some(id) => id,
             None => {
-                let list = || format!("({})", vec!["?"; self.width].join(","));
-                let between = if self.row.is_some() { " OR " } else { "," };
-                let values = vec![self.row.clone().unwrap_or_else(list); rows];
-                let sql = [&self.head, values.join(between).as_bytes(), &self.tail].concat();
+                let sql = [&self.head, self.rows_text().as_bytes(), &self.tail].concat();
                 conn.prepare(&sql)
                     .await?
                     .map_err(|err| refused(conn, err))?
@@ -146,7 +197,8 @@ impl Batch {
             true => self.full = Some(id),
             false => conn.queue_close(id),
         }
-        (self.rows, self.bytes) = (0, 0);
+        (self.rows, self.bytes, self.values) = (0, 0, 0);
+        self.expressions.clear();
         Ok(())
     }
 

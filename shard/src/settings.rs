@@ -137,6 +137,11 @@ impl Settings {
         }
     }
 
+    /// True for the checks that MySQL turns off when they are set to DEFAULT.
+    pub fn default_is_not_fresh(name: &str) -> bool {
+        matches!(name, "foreign_key_checks" | "unique_checks")
+    }
+
     /// Makes a setting what it is in others.
     pub fn restore(&mut self, name: &str, from: &Settings) {
         match from.values.get(name) {
@@ -219,6 +224,8 @@ impl Settings {
                     changes.push(assignment(name, "NULL"));
                 } else if SEEDS.contains(&&**name) {
                     changes.push(assignment(name, "UUID_SHORT() % 1073741823"));
+                } else if Self::default_is_not_fresh(name) {
+                    changes.push(assignment(name, &format!("@@global.{name}")));
                 } else {
                     changes.push(assignment(name, "DEFAULT"));
                 }

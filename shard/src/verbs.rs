@@ -27,5 +27,5 @@ pub mod status;
 mod table_locks;
 mod temporary_tables;
 pub mod transaction;
-mod variables;
+pub(crate) mod variables;
 pub mod warnings;

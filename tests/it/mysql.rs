@@ -3,10 +3,13 @@
 //! feature this is no test, so that nobody takes what was not run for a pass.
 
 mod compared;
+mod documents;
 mod dump;
 mod guests;
+mod hints;
 mod locks;
 mod recovery;
+mod variables;
 
 use crate::cluster::{connect, connect_as};
 use crate::compare::{self, Pair};
@@ -368,6 +371,7 @@ async fn rows_move_between_mysql_servers() {
         "CREATE DATABASE m",
         "CREATE TABLE m.t (id INT PRIMARY KEY, v VARCHAR(20), f FLOAT, j JSON) SHARD BY HASH (id)",
         &format!("INSERT INTO m.t VALUES {}", rows.join(",")),
+        "UPDATE m.t SET j = JSON_ARRAY(id, 19.95, DATE '2026-01-02') WHERE id <= 50",
     ] {
         c.query_drop(sql).await.unwrap();
     }
@@ -404,6 +408,8 @@ async fn rows_move_between_mysql_servers() {
     let sql =
         "SELECT COUNT(*), SUM(v = CONCAT('é', id) AND f = id + 0.25 AND j->'$[0]' = id) FROM m.t";
     assert_eq!(c.query_first(sql).await.unwrap(), Some((4_000, 4_000)));
+    let sql = "SELECT COUNT(*) FROM m.t WHERE JSON_TYPE(j->'$[1]') = 'DECIMAL'";
+    assert_eq!(c.query_first(sql).await.unwrap(), Some(50));
     let mut first = connect(servers[0].port).await;
     let left = first.query_first("SELECT COUNT(*) FROM m.t").await.unwrap();
     assert_eq!(left, Some(0));

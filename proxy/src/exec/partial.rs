@@ -148,11 +148,12 @@ async fn create(scratch: &mut Scratch, route: &PartRoute) -> Result<bool, Stop> 
     // A sum that has all digits that there can be may be cut already, and says nothing of it.
     let is_exact = |c: &ResultColumn| c.kind == t::NEWDECIMAL && c.length <= DIGITS_MAX;
     let exact = |n: &usize| parts.get(*n).is_some_and(is_exact);
-    let is_moment = |c: &ResultColumn| c.kind == t::TIMESTAMP;
+    // Neither arrives as it was unless it is read as copies of rows are.
+    let may_change = |c: &ResultColumn| matches!(c.kind, t::TIMESTAMP | t::JSON);
     // Of equal texts, which one is the smallest depends on the order of the rows.
     let is_text = |c: &ResultColumn| c.collation != BINARY;
     let has_text = parts.iter().skip(route.groups).any(is_text);
-    if !route.sums.iter().all(exact) || parts.iter().any(is_moment) || has_text {
+    if !route.sums.iter().all(exact) || parts.iter().any(may_change) || has_text {
         return Ok(false);
     }
     let definition = format!(

@@ -3,8 +3,8 @@
 use super::admission::admitted;
 use super::forward::forward;
 use super::{
-    Run, account_tables, beside_temporary, default_shard_only, insert, plan, session_values,
-    stored_functions, temporary, transaction, virtual_tables,
+    Run, account_tables, beside_temporary, default_shard_only, hinted, insert, plan,
+    session_values, stored_functions, temporary, transaction, virtual_tables,
 };
 use crate::session::statements::ClientStatement;
 use crate::session::{Done, Session, Stop};
@@ -19,6 +19,9 @@ pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> Done {
 
 /// Runs one that is admitted.
 pub(crate) async fn carry_out(s: &mut Session, run: Run<'_>) -> Done {
+    if run.plan.traits.hints_variables && hinted::needs_session(s, run) {
+        return Box::pin(hinted::run(s, run, instead)).await;
+    }
     let is_routed = matches!(&run.plan.plan, Plan::Forward(_) | Plan::Insert(_));
     if is_routed && !run.plan.tables.is_empty() {
         if s.branches.iter().any(|b| b.pins.may_have_tables()) {

@@ -2,8 +2,8 @@
 
 use crate::exec::admission::{CarryOut, check_conditions};
 use crate::exec::planned_text::PlannedText;
+use crate::exec::statement_variables::{remember, while_set};
 use crate::exec::{Run, any_shard, leased};
-use crate::session::allowed::refuse_unsafe;
 use crate::session::waiting::unless_ended;
 use crate::session::{Done, Session, Stop};
 use crate::worker::texts::Assigned;
@@ -13,9 +13,6 @@ use shard::ShardError;
 use shard::verbs::read_back::system_variables;
 use sql::set::{Assignment, SetTarget};
 use sql::{Op, Token, TokenKind};
-
-/// Heads whose values a worker remembers.
-const KNOWN_MAX: usize = 256;
 
 /// Runs the statement behind token `at`: sent with its head where one shard has it, else the session has the
 /// variables for as long as it runs.
@@ -67,21 +64,7 @@ async fn with_variables(
         Some(assigned) => assigned,
         None => Box::pin(ask(s, text, run)).await?,
     };
-    let before = s.client.settings.all.clone();
-    let mut with = (*before).clone();
-    assigned
-        .iter()
-        .for_each(|(name, value)| with.set(name, value));
-    refuse_unsafe(&with)?;
-    s.client.settings.put(&s.worker, with);
-    let done = Box::pin(statement(s, inner)).await;
-    // The statement may have changed others.
-    let mut after = (*s.client.settings.all).clone();
-    for (name, _) in assigned.iter() {
-        after.restore(name, &before);
-    }
-    s.client.settings.put(&s.worker, after);
-    done
+    while_set(s, &assigned, async |s| statement(s, inner).await).await
 }
 
 /// The assignments between STATEMENT and FOR.
@@ -128,11 +111,7 @@ async fn ask(s: &mut Session, head: &[u8], run: Run<'_>) -> Result<Assigned, Sto
         Err(e) => return Err(e.into()),
     };
     if is_constant(&set.lexed.tokens) {
-        let mut known = s.worker.statement_variables.borrow_mut();
-        if known.len() >= KNOWN_MAX {
-            known.clear();
-        }
-        known.insert(head.into(), assigned.clone());
+        remember(s, head, &assigned);
     }
     Ok(assigned)
 }

@@ -65,7 +65,8 @@ pub struct GatherTable {
     pub name: TableName,
     /// Columns that the statement can mean; `None` for all.
     columns: Option<UsedNames>,
-    as_bytes: AsBytes,
+    /// How its columns are read.
+    pub as_bytes: AsBytes,
     rows: Rows,
     /// Which rows the statement may need; `None` for all.
     uses: Option<Uses>,

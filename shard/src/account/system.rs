@@ -180,7 +180,7 @@ impl Manager {
         ] {
             self.conn.run(&sql).await?;
         }
-        Ok(())
+        self.show_own_variables().await
     }
 
     /// Lets an account commit transactions over several shards; the process's own ends those of others too.

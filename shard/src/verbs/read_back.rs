@@ -17,13 +17,42 @@ pub async fn system_variables(
     conn: &mut ServerConn,
     names: &[String],
 ) -> Result<Vec<VariableValue>, ShardError> {
-    if names.is_empty() {
-        return Ok(Vec::new());
-    }
-    let list: Vec<_> = names
+    variables_behind(conn, "", names).await
+}
+
+/// The values that a comment with MySQL's hints gives them; `None` if the server objects to a hint.
+pub async fn hinted_variables(
+    conn: &mut ServerConn,
+    comment: &str,
+    names: &[String],
+) -> Result<Option<Vec<VariableValue>>, ShardError> {
+    // Other hints name query blocks and tables, which this statement has not.
+    const UNRESOLVED: [&str; 2] = ["3127", "3128"];
+    // ER_PARSE_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE, ER_INCORRECT_GLOBAL_LOCAL_VAR.
+    const NO_VARIABLE: [u16; 3] = [1064, 1193, 1238];
+    conn.plan_no_warnings();
+    let values = match variables_behind(conn, comment, names).await {
+        Err(ShardError::Server { err, .. }) if NO_VARIABLE.contains(&err.code) => return Ok(None),
+        values => values?,
+    };
+    let warnings = conn.warnings().await?;
+    let is_taken = warnings.iter().all(|w| UNRESOLVED.contains(&&*w.code));
+    Ok(is_taken.then_some(values))
+}
+
+async fn variables_behind(
+    conn: &mut ServerConn,
+    comment: &str,
+    names: &[String],
+) -> Result<Vec<VariableValue>, ShardError> {
+    let mut list: Vec<_> = names
         .iter()
         .map(|n| format!("@@session.{}", quote_name(n)))
         .collect();
+    match list.first_mut() {
+        Some(first) => first.insert_str(0, comment),
+        None => return Ok(Vec::new()),
+    }
     let row = one_row(conn, (&list, ""), list.len()).await?;
     let (columns, row) = row.ok_or_else(|| conn.broken(NO_ROW))?;
     let values = row.into_iter().zip(&columns);

@@ -1,6 +1,7 @@
 //! Variables of a connection that the proxy sets or asks for by itself.
 
-use crate::conn::{ServerAnswer, ServerConn};
+use super::branch::COMMIT_ROLE;
+use crate::conn::{Effect, Section, ServerAnswer, ServerConn};
 use crate::error::ShardError;
 use sql::ident::{quote_name, quote_string};
 use sql::user_variable::one_spelling;
@@ -12,19 +13,47 @@ const NAMES: &str = "SELECT VARIABLE_NAME FROM information_schema.USER_VARIABLES
 const NAMES_ON_MYSQL: &str = "SELECT VARIABLE_NAME FROM performance_schema.user_variables_by_thread \
      WHERE THREAD_ID = (SELECT THREAD_ID FROM performance_schema.threads \
      WHERE PROCESSLIST_ID = CONNECTION_ID())";
+/// The view that shows them to accounts that the manager has made there.
+pub(crate) const OWN_NAMES: &str = "shardwright_sys.own_variables";
 
 impl ServerConn {
     /// The names of its user variables, without those by which the proxies say what a shard is to keep.
     pub async fn user_variable_names(&mut self, mariadb: bool) -> Result<Vec<String>, ShardError> {
         let names = if mariadb { NAMES } else { NAMES_ON_MYSQL };
-        // Whatever the session's sql_select_limit is.
-        let answer = self.run_own(&format!("{names} LIMIT {}", u64::MAX)).await?;
-        let rows = answer.text_rows().map_err(|e| self.broken(e))?;
+        let mut rows = Vec::new();
+        if self.has_roles && !mariadb {
+            rows = self.names_in_view().await?;
+        }
+        if rows.is_empty() {
+            // Whatever the session's sql_select_limit is.
+            let answer = self.run_own(&format!("{names} LIMIT {}", u64::MAX)).await?;
+            rows = answer.text_rows().map_err(|e| self.broken(e))?;
+        }
         let names = rows
             .iter()
             .filter_map(|r| r.first())
             .map(|n| one_spelling(n));
         Ok(names.filter(|n| !n.starts_with("shardwright_")).collect())
+    }
+
+    /// No rows if the view does not say.
+    async fn names_in_view(&mut self) -> Result<Vec<Vec<String>>, ShardError> {
+        let role = format!("SET ROLE {COMMIT_ROLE}");
+        self.plan(Section::Request, &role, Effect::Done);
+        let sql = format!(
+            "SELECT /*+ SET_VAR(sql_big_selects = 1) */ name FROM {OWN_NAMES} LIMIT {}",
+            u64::MAX
+        );
+        let answer = match self.run_own(&sql).await {
+            Err(ShardError::Server { .. }) => None,
+            answer => Some(answer?),
+        };
+        // No statement of a client may run with the role.
+        if let Err(e) = self.run_own("SET ROLE NONE").await {
+            return Err(self.broken(e));
+        }
+        let rows = answer.map_or(Ok(Vec::new()), |a| a.text_rows());
+        rows.map_err(|e| self.broken(e))
     }
 
     /// What sessions begin with; `name` is a word.

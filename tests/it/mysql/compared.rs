@@ -16,7 +16,11 @@ pub(super) async fn a_copy_with_the_same_text_differs(
         "CREATE TABLE m.fine (id INT PRIMARY KEY, d DOUBLE(255,30), j JSON) SHARD BY SINGLE ON s1",
         // From a column it is stored with digits that are not shown, and that its copy does not get.
         "INSERT INTO m.fine (id, d) SELECT * FROM (SELECT 7, 1e-100 UNION SELECT 8, 1e0) AS two",
-        "UPDATE m.fine SET j = JSON_ARRAY(DATE '2026-01-02') WHERE id = 8",
+        // No expression gives this TIMESTAMP again in every time zone.
+        "CREATE TABLE m.early (ts TIMESTAMP) SHARD BY SINGLE ON s1",
+        "INSERT INTO m.early VALUES (FROM_UNIXTIME(1))",
+        "UPDATE m.fine SET j = JSON_ARRAY((SELECT ts FROM m.early)) WHERE id = 8",
+        "DROP TABLE m.early",
     ] {
         c.query_drop(sql).await.unwrap();
     }

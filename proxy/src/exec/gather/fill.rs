@@ -196,6 +196,14 @@ async fn shadow_of(
     let view = name.quoted();
     let rows = conn.only_reading(async |conn| conn.column_definitions(&view).await);
     let rows = rows.await?;
+    let is_outdated = |row: &Vec<String>| match &row[..] {
+        [c, kind, ..] => keeps(c) && (kind == "json") != table.as_bytes.is_document(c),
+        _ => false,
+    };
+    if rows.iter().any(is_outdated) {
+        let why = "a column has become JSON, or ceased to be, since the view was made (ALTER VIEW renews it)";
+        return Err(no_stand_in(name, why.to_string()));
+    }
     let may_be_json = |row: &&Vec<String>| {
         let is_text =
             matches!(&row[..], [c, _, collation, ..] if keeps(c) && collation.starts_with("utf8"));
@@ -310,6 +318,9 @@ async fn rows(
         budget.spend(row.len())?;
         if let Err(e) = batch.add(stream.columns(), row) {
             return Err(sources.server_conn(shard)?.broken(e).into());
+        }
+        if let Some(why) = batch.inexact() {
+            return Err(ReadError::InexactJson { why }.into());
         }
         if batch.is_full() {
             sources.check_interruption()?;

@@ -146,7 +146,8 @@ impl ServerText {
         let is_charset = name.starts_with("character_set_") || name == "collation_connection";
         // 0 lets the clock run.
         let runs = name == "timestamp" && value.iter().all(|b| matches!(b, b'0' | b'.'));
-        if (kind == SetValueKind::Default && !is_charset) || runs {
+        let is_read = is_charset || shard::Settings::default_is_not_fresh(name);
+        if (kind == SetValueKind::Default && !is_read) || runs {
             self.fresh.push(name.to_string());
         } else if UNREADABLE.contains(&name) {
             let value = String::from_utf8_lossy(value).into_owned();

@@ -134,6 +134,9 @@ impl<'s> Writer<'s> {
         };
         let batch = &mut self.lanes[at].batches[kind];
         put(batch);
+        if let Some(why) = batch.inexact() {
+            return Err(errors::ReadError::InexactJson { why }.into());
+        }
         match batch.is_full() {
             true => self.send(at, kind).await,
             false => Ok(()),

@@ -9,6 +9,8 @@ pub struct AsBytes {
     texts: Vec<String>,
     /// TIMESTAMP columns that are read in a time zone other than UTC, and travel as the time in UTC.
     moments: Vec<String>,
+    /// MySQL's JSON columns, which travel with the types of their values.
+    documents: Vec<String>,
 }
 
 impl AsBytes {
@@ -25,7 +27,10 @@ impl AsBytes {
                 .is_some_and(|s| s.key_index(name).is_some())
         };
         let texts = columns.map(|c| c.name.clone()).filter(|name| !is_key(name));
+        let all = table.definition.columns.iter();
+        let documents = all.filter(|c| c.base_type() == "json");
         Self {
+            documents: documents.map(|c| c.name.clone()).collect(),
             texts: texts.collect(),
             moments: Vec::new(),
         }
@@ -44,9 +49,14 @@ impl AsBytes {
     /// The same for a connection whose time zone is UTC.
     pub(super) fn in_utc(&self) -> Self {
         Self {
-            texts: self.texts.clone(),
             moments: Vec::new(),
+            ..self.clone()
         }
+    }
+
+    /// True if the column is read as a JSON document of MySQL.
+    pub fn is_document(&self, column: &str) -> bool {
+        self.documents.iter().any(|c| c.is_name(column))
     }
 
     /// The select list that reads columns to be copied; `prefix` is an alias with its dot, or empty.
@@ -54,7 +64,9 @@ impl AsBytes {
         let item = |column: &String| {
             let is_in = |list: &[String]| list.iter().any(|c| c.is_name(column));
             let c = format!("{prefix}{}", quote_name(column));
-            if is_in(&self.texts) {
+            if self.is_document(column) {
+                sql::json_document::selected(&c)
+            } else if is_in(&self.texts) {
                 format!("CONVERT({c} USING binary)")
             } else if is_in(&self.moments) {
                 // By seconds, since the hour is there twice when clocks are put back. Zero stays as it is.
