@@ -138,6 +138,7 @@ impl<'a> Run<'a> {
                 rounds_as_cursor: self.bound.is_some_and(|b| b.has_declined_cursor)
                     && s.worker.flavor.get().mariadb,
                 prepared: self.bound.is_some(),
+                locks_no_gaps: !isolation::locks_gaps(s),
                 explicit_ids: s.worker.shared.config.explicit_ids,
             },
         }

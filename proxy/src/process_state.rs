@@ -146,6 +146,13 @@ impl Shared {
         oldest.map(|d| d.sql_mode).unwrap_or_default()
     }
 
+    /// The isolation level of new sessions; where shards differ, the weakest.
+    pub(crate) fn default_isolation(&self) -> shard::Isolation {
+        let shards = self.directory.all();
+        let known = shards.iter().filter_map(|(_, h)| h.health.known());
+        known.map(|d| d.isolation).min().unwrap_or_default()
+    }
+
     /// Notes that a worker plans against this epoch.
     pub(crate) fn worker_reached(&self, worker: usize, epoch: u64) {
         if let Some(e) = self.epochs.get(worker) {

@@ -91,6 +91,8 @@ pub(crate) struct Worker {
     pub text_keys: Rc<TextKeys>,
     /// How version comments are read.
     pub flavor: Cell<Flavor>,
+    /// Of sessions that have set none.
+    pub default_isolation: Cell<shard::Isolation>,
     default_mode: Cell<LexMode>,
     no_auto_value_on_zero: Cell<bool>,
     lexers: RefCell<Vec<Lexed>>,
@@ -136,6 +138,7 @@ impl Worker {
             pads: RefCell::default(),
             text_keys: Rc::default(),
             flavor: Cell::new(shared.flavor()),
+            default_isolation: Cell::default(),
             default_mode: Cell::default(),
             no_auto_value_on_zero: Cell::new(false),
             lexers: RefCell::default(),
@@ -202,6 +205,7 @@ impl Worker {
 
     fn refresh_modes(&self) {
         self.flavor.set(self.shared.flavor());
+        self.default_isolation.set(self.shared.default_isolation());
         let mode = self.shared.default_sql_mode();
         self.default_mode.set(LexMode::from_sql_mode(&mode));
         self.no_auto_value_on_zero

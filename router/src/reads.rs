@@ -10,6 +10,7 @@ use crate::names::named;
 use crate::plan::PlanContext;
 use crate::scope::is_system_schema;
 use crate::traits::is_word;
+use catalog::Table;
 use sql::Statement;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
@@ -164,24 +165,29 @@ impl<'t> OneTable<'t> {
             condition,
         })
     }
+}
 
-    /// Columns that must equal a value, and that value's token, if the condition is `column = value AND ...`
-    /// and no more.
-    fn equalities(&self, text: &[u8]) -> Vec<(String, Token)> {
-        let mut out = Vec::new();
-        let mut rest = self.condition;
-        loop {
-            let Some((column, value, behind)) = equality(text, rest) else {
-                return Vec::new();
-            };
-            out.push((column, value));
-            match behind.split_first() {
-                Some((t, more)) if is_word(text, *t, b"AND") => rest = more,
-                Some((t, _)) if any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
-                Some((t, _)) if t.kind == TokenKind::Op(Op::Semicolon) => return out,
-                Some(_) => return Vec::new(),
-                None => return out,
-            }
+/// True if an UPDATE or DELETE of one table, without subqueries, finds its row by a whole unique key.
+pub(crate) fn changes_one_row(table: &Table, text: &[u8], tokens: &[Token]) -> bool {
+    let at = tokens.iter().position(|t| is_word(text, *t, b"WHERE"));
+    at.is_some_and(|at| unique::has_whole_key(table, &equalities(text, &tokens[at + 1..])))
+}
+
+/// Columns that must equal a value, and that value's token, if the condition is `column = value AND ...`
+/// and no more.
+fn equalities(text: &[u8], mut rest: &[Token]) -> Vec<(String, Token)> {
+    let mut out = Vec::new();
+    loop {
+        let Some((column, value, behind)) = equality(text, rest) else {
+            return Vec::new();
+        };
+        out.push((column, value));
+        match behind.split_first() {
+            Some((t, more)) if is_word(text, *t, b"AND") => rest = more,
+            Some((t, _)) if any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
+            Some((t, _)) if t.kind == TokenKind::Op(Op::Semicolon) => return out,
+            Some(_) => return Vec::new(),
+            None => return out,
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
+use crate::isolation::Isolation;
 use crate::kind::ServerKind;
 use crate::login::Login;
 use sql::Flavor;
@@ -68,6 +69,8 @@ pub struct Detail {
     pub greeting: String,
     /// Its sql_mode, as new sessions get it.
     pub sql_mode: String,
+    /// Its isolation level, as new sessions get it.
+    pub isolation: Isolation,
     /// Replicas follow its binary log, or did at an earlier check.
     pub has_replicas: bool,
     /// Why the last check failed; empty if it did not.
@@ -239,7 +242,9 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
             slot.insert(ServerConn::connect(login, class, Rc::default(), 1).await?)
         }
     };
-    let answer = conn.run("SELECT VERSION(), @@GLOBAL.sql_mode").await?;
+    let isolation = Flavor::from_version(&conn.version).isolation_variable();
+    let sql = format!("SELECT VERSION(), @@GLOBAL.sql_mode, @@GLOBAL.{isolation}");
+    let answer = conn.run(&sql).await?;
     let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
     let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
     let version = row.next().unwrap_or_default();
@@ -247,6 +252,7 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
         flavor: Flavor::from_version(&version),
         version,
         sql_mode: row.next().unwrap_or_default(),
+        isolation: Isolation::of(&row.next().unwrap_or_default()).unwrap_or_default(),
         has_replicas: has_replicas(conn).await?,
         greeting: conn.version.to_string(),
         ..Detail::default()

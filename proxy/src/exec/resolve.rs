@@ -58,8 +58,7 @@ pub(super) async fn run(
 }
 
 fn reads_uncommitted(s: &Session) -> bool {
-    let level = isolation_level(s);
-    level.is_some_and(|level| level.to_ascii_uppercase().contains("UNCOMMITTED"))
+    isolation_level(s) == shard::Isolation::ReadUncommitted
 }
 
 /// The client's text with constants.

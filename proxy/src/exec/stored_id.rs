@@ -4,6 +4,7 @@
 //! so they are looked up: beside the session's transaction, whose snapshot and locks stay what they are, and
 //! without waiting for its COMMIT.
 
+use super::isolation::isolation_variable;
 use crate::session::Session;
 use crate::session::diagnostics::Diagnostics;
 use catalog::{ShardId, Table};
@@ -45,15 +46,7 @@ async fn look_up(
         return Ok(None);
     };
     let mut settings = Settings::default();
-    let mariadb = s.worker.flavor.get().mariadb;
-    settings.set(
-        if mariadb {
-            "tx_isolation"
-        } else {
-            "transaction_isolation"
-        },
-        "'READ-UNCOMMITTED'",
-    );
+    settings.set(isolation_variable(s), "'READ-UNCOMMITTED'");
     // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
     settings.set("lock_wait_timeout", "1");
     let settings = s.worker.intern(settings);

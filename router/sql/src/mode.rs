@@ -155,6 +155,14 @@ impl Flavor {
         !self.mariadb && self.version >= 80_030
     }
 
+    /// The variable that holds the isolation level.
+    pub fn isolation_variable(&self) -> &'static str {
+        match self.mariadb {
+            true => "tx_isolation",
+            false => "transaction_isolation",
+        }
+    }
+
     /// True if `SELECT /*+ ... */` holds hints: MySQL since 5.7.7, MariaDB since 12.0.
     pub(crate) fn has_hints(&self) -> bool {
         let since = if self.mariadb { 120_000 } else { 50_707 };

@@ -110,6 +110,23 @@ pub struct Together {
     pub staged: Option<Staged>,
 }
 
+impl Together {
+    /// They cannot, for this reason.
+    pub(super) fn refused(refusal: Refusal) -> Self {
+        Self::by(Err(refusal))
+    }
+
+    fn by(gather: Result<Gather, Refusal>) -> Self {
+        Self {
+            gather,
+            merge: None,
+            partial: None,
+            resolve: None,
+            staged: None,
+        }
+    }
+}
+
 /// Conditions that let no row through if one of them holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Nevers(Vec<Never>);
@@ -191,6 +208,8 @@ pub struct SessionFacts {
     pub rounds_as_cursor: bool,
     /// It is an execution of a prepared statement.
     pub prepared: bool,
+    /// Its transaction is READ COMMITTED or READ UNCOMMITTED.
+    pub locks_no_gaps: bool,
     /// A statement may give ids that no shard can tell to be unique.
     pub explicit_ids: bool,
 }
@@ -207,16 +226,9 @@ impl Forward {
     }
 
     fn on_copies(self, gather: Result<Gather, Refusal>) -> Self {
-        let together = Together {
-            gather,
-            merge: None,
-            partial: None,
-            resolve: None,
-            staged: None,
-        };
         Self {
             target: Target::Gathered,
-            together: Some(Box::new(together)),
+            together: Some(Box::new(Together::by(gather))),
             ..self
         }
     }
@@ -226,6 +238,7 @@ impl Forward {
         match &self.target {
             Target::Fixed(s) => Ok(Operator::One(*s)),
             Target::Any => Ok(Operator::Any),
+            Target::Everywhere if self.may_find_other_rows(cx) => self.together(cx, &[], None),
             Target::Everywhere => {
                 check_write(self.traits, cx.session)?;
                 let shards = cx.catalog.shards.keys().copied().collect();
@@ -278,6 +291,13 @@ impl Forward {
             }
             Target::Gathered => self.together(cx, &[], None),
         }
+    }
+
+    /// Without locks on gaps, shards that search one after the other meet different rows of those that are
+    /// committed meanwhile. Then one shard searches, and all change the rows that it has found.
+    fn may_find_other_rows(&self, cx: &RouteContext<'_>) -> bool {
+        let is_alone = cx.session.locked_tables || cx.catalog.shards.len() == 1;
+        self.together.is_some() && cx.session.locks_no_gaps && !is_alone
     }
 
     /// True if one shard that is enough for it gets its text, and the proxy has nothing to do for it.

@@ -2,12 +2,14 @@
 //! use, and what it changed there is then changed on the shards.
 
 mod changing;
+mod one_search;
 mod order;
 mod row_statement;
 mod triggers;
 mod upsert;
 
 pub use changing::{Changing, ROW, TargetShadow};
+pub(super) use one_search::no_search;
 pub use order::{Cascaded, ChangeOrder};
 pub use row_statement::RowStatement;
 pub use upsert::Upsert;
@@ -164,7 +166,7 @@ impl Read<'_> {
                     _ => (Vec::new(), true),
                 };
                 if alone && !moves {
-                    return Ok(Plan::Forward(f));
+                    return Ok(Plan::Forward(self.with_one_search(f, analysis)));
                 }
                 let why = match (&f.target, moves) {
                     (_, true) => "it may change rows on other shards too".to_string(),
@@ -201,13 +203,7 @@ impl Read<'_> {
             (Ok(together), Err(_)) => Ok(self.only_staged(together)),
             (Err(why), Ok(_)) if moves => Err(why),
             (Err(why), Ok(f)) => Ok(Plan::Forward(Forward {
-                together: Some(Box::new(Together {
-                    gather: Err(why),
-                    merge: None,
-                    partial: None,
-                    resolve: None,
-                    staged: None,
-                })),
+                together: Some(Box::new(Together::refused(why))),
                 ..f
             })),
             (Err(_), Err(refusal)) => Err(refusal),

@@ -4,6 +4,7 @@ use super::forward::Together;
 use super::{Forward, Plan, Read, Target, insert};
 use crate::Refusal;
 use crate::analyze::Analysis;
+use crate::plan::staged::no_search;
 use crate::views::updatable::{NEEDS_COPIES, USES_OTHERS, UpdatableView, refusal};
 use errors::ErrorClass;
 use sql::Statement;
@@ -57,16 +58,14 @@ impl Read<'_> {
             _ => return Err(needs_copies()),
         };
         // With ORDER BY, LIMIT and the like it runs where its values lead to one shard.
-        let is_hindered = matches!(&f.target, Target::Keyed { obstacle, .. } if obstacle.is_some());
-        let together = is_hindered.then(|| {
-            Box::new(Together {
-                gather: Err(needs_copies()),
-                merge: None,
-                partial: None,
-                resolve: None,
-                staged: None,
-            })
-        });
+        let refusal = match &f.target {
+            Target::Keyed { obstacle, .. } if obstacle.is_some() => Some(needs_copies()),
+            Target::Everywhere if !view.changes_one_row(self.text, self.tokens) => {
+                Some(no_search(&view.view))
+            }
+            _ => None,
+        };
+        let together = refusal.map(|r| Box::new(Together::refused(r)));
         Ok(Plan::Forward(Forward { together, ..f }))
     }
 }

@@ -1,6 +1,6 @@
 //! Reads that find one row by a whole unique key, and how large that row can be.
 
-use super::OneTable;
+use super::{OneTable, equalities};
 use catalog::SameName;
 use catalog::Table;
 use catalog::definition::Column;
@@ -16,21 +16,27 @@ const VALUE_BYTES: usize = 80;
 
 /// True if the read finds at most one row, by an index, and a small one.
 pub(super) fn finds_one_small_row(table: &Table, read: &OneTable<'_>, text: &[u8]) -> bool {
-    let equal = read.equalities(text);
-    let given = |c: &String| {
-        let value = equal.iter().find(|(name, _)| name.is_name(c));
-        value.is_some_and(|(_, value)| uses_index(table.definition.column(c), *value))
-    };
+    let equal = equalities(text, read.condition);
     if !table.definition.is_whole() {
         // An AUTO_INCREMENT column is the first of a key, and the rows' ids come from one place.
         let generated = table.auto_increment.as_ref();
-        return generated.is_some_and(|a| given(&a.column));
+        return generated.is_some_and(|a| is_given(table, &equal, &a.column));
     }
-    let unique = table.definition.unique_keys.iter().any(|k| {
+    has_whole_key(table, &equal)
+        && row_bytes(table, read.list, text).is_some_and(|n| n <= ROW_BYTES_MAX)
+}
+
+/// True if columns with their values make up a unique key.
+pub(super) fn has_whole_key(table: &Table, equal: &[(String, Token)]) -> bool {
+    table.definition.unique_keys.iter().any(|k| {
         let whole = k.partial.is_empty() && !k.columns.is_empty();
-        whole && k.columns.iter().all(given)
-    });
-    unique && row_bytes(table, read.list, text).is_some_and(|n| n <= ROW_BYTES_MAX)
+        whole && k.columns.iter().all(|c| is_given(table, equal, c))
+    })
+}
+
+fn is_given(table: &Table, equal: &[(String, Token)], column: &str) -> bool {
+    let value = equal.iter().find(|(name, _)| name.is_name(column));
+    value.is_some_and(|(_, value)| uses_index(table.definition.column(column), *value))
 }
 
 /// A text that is compared with a number is converted in every row.

@@ -174,6 +174,14 @@ impl UpdatableView {
         }))
     }
 
+    /// True if an UPDATE or DELETE through it finds its row by a unique key of the table.
+    pub(crate) fn changes_one_row(&self, text: &[u8], tokens: &[sql::lexer::Token]) -> bool {
+        let keys = self.table.definition.unique_keys.iter();
+        let has_own_name = |c: &String| self.name_of(c).is_some_and(|n| n.is_name(c));
+        keys.flat_map(|k| &k.columns).all(has_own_name)
+            && crate::reads::changes_one_row(&self.table, text, tokens)
+    }
+
     /// Refuses an INSERT whose rows may go by way of copies.
     pub(crate) fn check_insert(&self, plan: Option<&InsertPlan>) -> Result<(), Refusal> {
         if plan.is_some_and(|p| p.is_empty_row(0)) {
