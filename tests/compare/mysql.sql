@@ -36,3 +36,31 @@ INSERT INTO short VALUES ('abc', 3)
 WITH c AS (SELECT id FROM t) SELECT COUNT(*) FROM c JOIN c b ON b.id > c.id
 WITH c (n) AS (SELECT id FROM t), d AS (SELECT a.n FROM c a JOIN c b ON b.n = a.n + 1) SELECT n, (SELECT MAX(n) FROM d) FROM d ORDER BY n
 WITH RECURSIVE c AS (SELECT MIN(id) n FROM t UNION ALL SELECT id FROM c JOIN t ON id = n + 1) SELECT SUM(a.n * b.n) FROM c a, c b
+
+-- An alias for the new row.
+CREATE TABLE ai (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, n INT, UNIQUE (k)) COMMENT 'shard by hash(k)'
+INSERT INTO ai (k, n) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+INSERT INTO ai SET k = 1, n = 4 AS x ON DUPLICATE KEY UPDATE n = x.n
+INSERT INTO ai SET k = 2, n = 7 AS x (p, q) ON DUPLICATE KEY UPDATE n = q + x.p
+INSERT INTO ai (k, n) VALUES (3, 5), (4, 6) AS x (p, q) ON DUPLICATE KEY UPDATE k = p, n = q
+SELECT k, n FROM ai ORDER BY k
+INSERT INTO ai (k, n) VALUES (1, 8), (2, 9), (3, 10) AS x ON DUPLICATE KEY UPDATE k = x.k, n = x.n
+SELECT k, n FROM ai ORDER BY k
+INSERT INTO `groups` SET n = 1, id = 2 AS x ON DUPLICATE KEY UPDATE n = x.n
+INSERT INTO `groups` VALUES (ABS(1), 11), (ABS(9), 12) AS x ON DUPLICATE KEY UPDATE n = x.n + `groups`.n
+INSERT INTO `groups` (n, id) VALUES (13, ABS(3)) AS x (id, q) ON DUPLICATE KEY UPDATE n = x.id + q
+SELECT * FROM `groups` ORDER BY id
+INSERT INTO `groups` VALUES (1, 20), (2, 21), (3, 22) AS x (n, id) ON DUPLICATE KEY UPDATE id = x.id
+SELECT * FROM `groups` WHERE id = 20
+SELECT * FROM `groups` WHERE id = 21
+SELECT * FROM `groups` WHERE id = 22
+-- An id that rows without a list of columns leave out.
+CREATE TABLE unseen (id INT AUTO_INCREMENT PRIMARY KEY INVISIBLE, n INT) COMMENT 'shard by hash(id)'
+INSERT INTO unseen VALUES (10), (20), (30)
+INSERT INTO unseen VALUES (40) AS x (m) ON DUPLICATE KEY UPDATE n = m
+SELECT * FROM unseen ORDER BY id
+-- MEMBER OF calls nothing.
+SELECT COUNT(*) FROM t WHERE id MEMBER OF ('[1, 3]')
+SELECT id FROM t WHERE id = 1 AND id MEMBER OF ('[1, 3]')
+SELECT id FROM t WHERE id MEMBER OF ('[1, 2, 3]') ORDER BY id DESC
+SELECT a.id FROM t a JOIN t b ON b.g = a.id WHERE b.id MEMBER OF ('[1, 3]') ORDER BY 1

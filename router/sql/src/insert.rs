@@ -90,6 +90,15 @@ pub enum InsertSource {
     Select(u32),
 }
 
+/// `AS new (a, b)` behind the rows: what ON DUPLICATE KEY UPDATE calls the row that was to be inserted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RowAlias {
+    /// The row's name.
+    pub name: String,
+    /// Other names for its values, in their order, and the token range of their list with its parentheses.
+    pub columns: Option<(Vec<String>, Range<u32>)>,
+}
+
 /// An INSERT or REPLACE statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Insert {
@@ -109,6 +118,8 @@ pub struct Insert {
     pub tail: u32,
     /// Parameters in front of the rows' end (those behind belong to the tail).
     pub params_in_rows: u16,
+    /// The name of the new row; it is the first part of the tail.
+    pub alias: Option<RowAlias>,
     /// Columns assigned by ON DUPLICATE KEY UPDATE.
     pub on_duplicate: Option<Vec<String>>,
     /// RETURNING follows.
@@ -150,6 +161,10 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
         skip_query(&mut c, &mut params)?;
     }
     let tail = c.index as u32;
+    let alias = match c.eat("AS") {
+        true => Some(row_alias(&mut c)?),
+        false => None,
+    };
     let (on_duplicate, returning) = tail_clauses(&mut c)?;
     let params_in_rows = params;
     Some(Insert {
@@ -161,6 +176,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
         source,
         tail,
         params_in_rows,
+        alias,
         on_duplicate,
         returning,
     })
@@ -278,7 +294,13 @@ fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
             TokenKind::Word if depth == 0 && c.is_word("ON") && c.is_word_at(1, "DUPLICATE") => {
                 break;
             }
-            TokenKind::Word if depth == 0 && c.is_word("RETURNING") => break,
+            TokenKind::Word
+                if depth == 0
+                    && !is_qualified(c)
+                    && (c.is_word("RETURNING") || c.is_word("AS")) =>
+            {
+                break;
+            }
             _ => {}
         }
         c.next();
@@ -289,6 +311,11 @@ fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
         tokens: start as u32..c.index as u32,
         kind,
     })
+}
+
+/// Behind a dot any word is a name.
+fn is_qualified(c: &Cursor<'_>) -> bool {
+    c.at(c.index.saturating_sub(1)).is_op(Op::Dot)
 }
 
 fn value_kind(at: &Cursor<'_>, count: usize, param: u16) -> Option<ValueKind> {
@@ -339,14 +366,17 @@ fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec
     }
 }
 
+fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
+    let (name, start) = (c.name()?, c.index as u32);
+    let columns = match c.is_op(Op::LParen) {
+        true => Some((c.name_list()?, start..c.index as u32)),
+        false => None,
+    };
+    Some(RowAlias { name, columns })
+}
+
 /// ON DUPLICATE KEY UPDATE and RETURNING.
 fn tail_clauses(c: &mut Cursor<'_>) -> Option<(Option<Vec<String>>, bool)> {
-    if c.eat("AS") {
-        c.name()?;
-        if c.is_op(Op::LParen) {
-            c.skip_group()?;
-        }
-    }
     let mut on_duplicate = None;
     if c.eat_all(&["ON", "DUPLICATE", "KEY", "UPDATE"]) {
         let mut ignored = 0;

@@ -262,7 +262,10 @@ fn find(
             .iter()
             .any(|w| name.eq_ignore_ascii_case(w));
         let may_be_grammar = !quoted && !qualified && (!needs_table || !also.is_empty());
-        let keyword = keyword || may_be_grammar && is_grammar(text, tokens, i, &name);
+        let is_member_of =
+            !quoted && name.eq_ignore_ascii_case("OF") && follows_member(text, tokens, i);
+        let keyword =
+            keyword || is_member_of || may_be_grammar && is_grammar(text, tokens, i, &name);
         let names_columns = crate::names::has_column_list(text, tokens, i)
             || is_column_list(text, tokens, i)
             || is_alias(text, tokens, i);
@@ -270,12 +273,25 @@ fn find(
     })
 }
 
-/// True for `(SELECT ...) AS q (a, b)`.
+/// True behind MEMBER, where no call can stand.
+fn follows_member(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    let before = at.checked_sub(1).and_then(|i| tokens.get(i));
+    before.is_some_and(|t| is_word(text, *t, b"MEMBER"))
+}
+
+/// True for `(SELECT ...) AS q (a, b)`, and for `SET a = 1 AS q (b)` of an INSERT.
 fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = |n: usize| at.checked_sub(n).and_then(|i| tokens.get(i));
     let is_as = before(1).is_some_and(|t| crate::traits::is_word(text, *t, b"AS"));
     let behind = before(if is_as { 2 } else { 1 });
-    behind.is_some_and(|t| t.kind == TokenKind::Op(Op::RParen))
+    let is_upsert = || {
+        let mut rest = tokens
+            .iter()
+            .skip(at)
+            .skip_while(|t| t.kind != TokenKind::Op(Op::RParen));
+        rest.nth(2).is_some_and(|t| is_word(text, *t, b"DUPLICATE"))
+    };
+    behind.is_some_and(|t| t.kind == TokenKind::Op(Op::RParen)) || is_as && is_upsert()
 }
 
 /// True for `q (a, b) AS (` of a WITH.

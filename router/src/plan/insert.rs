@@ -5,6 +5,7 @@ mod gives_id;
 mod nulls;
 mod of_query;
 mod route;
+mod row_alias;
 mod split;
 
 use crate::Refusal;

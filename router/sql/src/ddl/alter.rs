@@ -74,7 +74,7 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
         return Some(Ddl::AlterTable {
             table,
             if_exists,
-            actions: actions(&mut c),
+            actions: actions(c),
         });
     }
     while !c.at_end() {
@@ -92,12 +92,18 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
     None
 }
 
-fn actions(c: &mut Cursor<'_>) -> Vec<AlterAction> {
+fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
+    let each = between_commas(c, usize::MAX).into_iter();
+    each.flat_map(|(c, end)| action(c, end)).collect()
+}
+
+/// Where each item of a list begins and ends, up to token `end`.
+fn between_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
     let mut out = Vec::new();
-    while !c.at_end() {
-        let start = c.index;
+    while !c.at_end() && c.index < end {
+        let start = c;
         let mut depth = 0usize;
-        while let Some(t) = c.peek() {
+        while let Some(t) = c.peek().filter(|_| c.index < end) {
             match t.kind {
                 TokenKind::Op(Op::LParen) => depth += 1,
                 TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
@@ -106,9 +112,8 @@ fn actions(c: &mut Cursor<'_>) -> Vec<AlterAction> {
             }
             c.next();
         }
-        let end = c.index;
+        out.push((start, c.index));
         c.eat_op(Op::Comma);
-        out.extend(action(c.at(start), end));
     }
     out
 }
@@ -118,7 +123,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         .into_iter()
         .map(AlterAction::ForeignKey)
         .collect();
-    out.extend(unique_key(c, end));
+    out.extend(unique_keys(c, end).into_iter().map(AlterAction::UniqueKey));
     out.extend(new_ids(c, end));
     if c.eat_one(&["DROP", "MODIFY", "CHANGE", "ALTER"]).is_some() {
         let key = [
@@ -173,8 +178,8 @@ fn column_name(c: &mut Cursor<'_>) -> Option<String> {
     Some(name)
 }
 
-/// The column that an action defines: the cursor is behind its name then.
-fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
+/// True if an index, a constraint or a partition begins here.
+fn is_no_column(c: &Cursor<'_>) -> bool {
     const OTHERS: [&str; 10] = [
         "UNIQUE",
         "PRIMARY",
@@ -187,8 +192,13 @@ fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
         "SPATIAL",
         "PARTITION",
     ];
+    OTHERS.iter().any(|w| c.is_word(w))
+}
+
+/// The column that an action defines: the cursor is behind its name then.
+fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
     let verb = c.eat_one(&["ADD", "MODIFY", "CHANGE"])?;
-    if OTHERS.iter().any(|w| c.is_word(w)) {
+    if is_no_column(c) {
         return None;
     }
     c.eat("COLUMN");
@@ -229,29 +239,49 @@ fn new_ids(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
     None
 }
 
-/// UNIQUE or PRIMARY KEY within an action that adds or changes something.
-fn unique_key(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
+/// The whole columns of each UNIQUE or PRIMARY KEY within an action that adds or changes something.
+fn unique_keys(mut c: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
     let mut behind_name = c;
     if let Some(column) = defined_column(&mut behind_name) {
-        // Of a column, KEY alone is the primary key.
-        let mut words = (behind_name.index..end).map(|i| c.at(i));
-        let is_unique = words.any(|w| w.is_word("UNIQUE") || w.is_word("KEY")) || is_serial(c, end);
-        return is_unique.then(|| AlterAction::UniqueKey(vec![column]));
+        return Vec::from_iter(is_unique(behind_name, end).then(|| vec![column]));
     }
-    c.eat("ADD").then_some(())?;
-    while c.index < end {
-        if c.eat("UNIQUE") || c.eat_all(&["PRIMARY", "KEY"]) {
-            while c.index < end {
-                if let Some(columns) = c.whole_columns() {
-                    return Some(AlterAction::UniqueKey(columns));
-                }
-                c.next();
-            }
-            return Some(AlterAction::UniqueKey(Vec::new()));
-        }
+    if !c.eat("ADD") {
+        return Vec::new();
+    }
+    c.eat("COLUMN");
+    c.eat_all(&["IF", "NOT", "EXISTS"]);
+    if !c.eat_op(Op::LParen) {
+        return Vec::from_iter(unique_index(c, end));
+    }
+    // ADD (a INT KEY, UNIQUE (b))
+    let item = |(mut c, end): (Cursor<'_>, usize)| match is_no_column(&c) {
+        true => unique_index(c, end),
+        false => column_name(&mut c)
+            .filter(|_| is_unique(c, end))
+            .map(|name| vec![name]),
+    };
+    between_commas(c, end)
+        .into_iter()
+        .filter_map(item)
+        .collect()
+}
+
+/// True if what follows the name of a column makes it a key. Of a column, KEY alone is the primary key.
+fn is_unique(c: Cursor<'_>, end: usize) -> bool {
+    let mut words = (c.index..end).map(|i| c.at(i));
+    let is_serial = |w: &Cursor<'_>| w.is_word("SERIAL") && w.is_word_at(1, "DEFAULT");
+    c.is_word("SERIAL") || words.any(|w| w.is_word("UNIQUE") || w.is_word("KEY") || is_serial(&w))
+}
+
+/// The whole columns of an index that is unique; none where they cannot be read.
+fn unique_index(mut c: Cursor<'_>, end: usize) -> Option<Vec<String>> {
+    while !(c.eat("UNIQUE") || c.eat_all(&["PRIMARY", "KEY"])) {
+        c.next().filter(|_| c.index < end)?;
+    }
+    while c.index < end && !c.is_op(Op::LParen) {
         c.next();
     }
-    None
+    Some(c.whole_columns().unwrap_or_default())
 }
 
 /// Every REFERENCES between the cursor and token `end`.

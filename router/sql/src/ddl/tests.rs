@@ -122,6 +122,18 @@ fn alter_names_what_it_touches() {
         [AlterAction::UniqueKey(vec!["b".into()])],
         "a prefix of a is not a"
     );
+    for (added, keys) in [
+        ("unique u ((id div 10))", &[&[][..]][..]),
+        ("unique ((lower(a)), id desc)", &[&["id"]]),
+        ("(a int unique, key (id))", &[&["a"]]),
+        ("column (a int key, b int)", &[&["a"]]),
+        ("(unique (id), unique (a))", &[&["id"], &["a"]]),
+        ("(a int primary key check (id))", &[&["a"]]),
+    ] {
+        let key = |k: &&[&str]| AlterAction::UniqueKey(k.iter().map(|c| c.to_string()).collect());
+        let found = actions(&format!("alter table t add {added}"));
+        assert_eq!(found, Vec::from_iter(keys.iter().map(key)), "{added}");
+    }
     assert!(matches!(
         actions("alter table t rename to d.u")[0],
         AlterAction::RenameTo(_)

@@ -1,6 +1,7 @@
 //! ON DUPLICATE KEY UPDATE of columns that say where a row is: object-relational mappers set every column,
 //! and the key to what it is.
 
+use super::row_alias::column_given;
 use crate::Refusal;
 use crate::plan::Read;
 use catalog::SameName;
@@ -15,7 +16,7 @@ use sql::lexer::{Op, TokenKind};
 enum Assigned {
     /// What it is: `id = id`, `id = LAST_INSERT_ID(id)`.
     Itself,
-    /// What the row would have had: `id = VALUES(id)`.
+    /// What the row would have had: `id = VALUES(id)`, `id = new.id`.
     Given,
     /// Something else.
     Other,
@@ -46,7 +47,7 @@ pub(in crate::plan) fn check_on_duplicate(
         if !is_key && !is_id(column) {
             continue;
         }
-        let stays = match assigned(read, insert, column, !is_key || is_auto(column)) {
+        let stays = match assigned(read, (insert, table), column, !is_key || is_auto(column)) {
             Assigned::Itself => true,
             // A new id is as good as the old one.
             Assigned::Given => is_equal,
@@ -63,7 +64,12 @@ pub(in crate::plan) fn check_on_duplicate(
 }
 
 /// What a column is set to, by all assignments to it.
-fn assigned(read: Read<'_>, insert: &Insert, column: &str, is_id: bool) -> Assigned {
+fn assigned(
+    read: Read<'_>,
+    (insert, table): (&Insert, &Table),
+    column: &str,
+    is_id: bool,
+) -> Assigned {
     let mut c = Cursor::new(read.text, read.tokens, read.ctx.mode);
     let start = insert.tail as usize;
     let (mut depth, mut starts, mut found) = (0, false, None);
@@ -74,7 +80,7 @@ fn assigned(read: Read<'_>, insert: &Insert, column: &str, is_id: bool) -> Assig
             && names_column(&mut c, insert, column)
             && (c.eat_op(Op::Eq) || c.eat_op(Op::Assign))
         {
-            let this = value(&mut c, insert, column, is_id);
+            let this = value(&mut c, (insert, table), column, is_id);
             found = match found {
                 None => Some(this),
                 Some(before) if before == this => Some(this),
@@ -111,8 +117,19 @@ fn names_column(c: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
 
 /// Reads what stands behind `=`. LAST_INSERT_ID() makes a whole number of what it is given: of an id, the
 /// same.
-fn value(c: &mut Cursor<'_>, insert: &Insert, column: &str, is_id: bool) -> Assigned {
+fn value(
+    c: &mut Cursor<'_>,
+    (insert, table): (&Insert, &Table),
+    column: &str,
+    is_id: bool,
+) -> Assigned {
     let start = c.index;
+    let ends = |c: &Cursor<'_>| {
+        c.at_end() || c.is_op(Op::Comma) || c.is_op(Op::Semicolon) || c.is_word("RETURNING")
+    };
+    if column_given(c, insert, table).is_some_and(|given| given.is_name(column)) && ends(c) {
+        return Assigned::Given;
+    }
     let of_rows = !matches!(insert.source, InsertSource::Select(_));
     for (function, means) in [
         (None, Assigned::Itself),
@@ -131,10 +148,8 @@ fn value(c: &mut Cursor<'_>, insert: &Insert, column: &str, is_id: bool) -> Assi
         let is_it = opened
             && names_column(c, insert, column)
             && (function.is_none() || c.eat_op(Op::RParen));
-        let ends =
-            c.at_end() || c.is_op(Op::Comma) || c.is_op(Op::Semicolon) || c.is_word("RETURNING");
         // Without VALUES(), the query's own column of that name may be meant.
-        if is_it && ends && (of_rows || function.is_some_and(|f| f.starts_with("VALUE"))) {
+        if is_it && ends(c) && (of_rows || function.is_some_and(|f| f.starts_with("VALUE"))) {
             return means;
         }
     }

@@ -1,6 +1,7 @@
 //! Columns of the query in ON DUPLICATE KEY UPDATE. The clause runs on the shards, which know the new row
 //! alone: a column that goes into that row as it is becomes VALUES() of its place there.
 
+use super::row_alias::{by_columns, column_given};
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::Meaning;
@@ -10,6 +11,7 @@ use crate::traits::is_word;
 use catalog::{SameName, Table};
 use errors::InsertError;
 use sql::TokenRange;
+use sql::cursor::Cursor;
 use sql::ident::{name_of, quote_name};
 use sql::insert::Insert;
 use sql::lexer::{Op, TokenKind};
@@ -42,7 +44,18 @@ pub(in crate::plan) fn columns_of_query(
         };
         Ok((column.tokens, format!(" VALUES({}) ", quote_name(inserted))))
     };
-    let all = named(read, (insert, table), (names, analysis));
+    let mut all = named(read, (insert, table), (names, analysis));
+    if let Some(alias) = &insert.alias {
+        // The shards get the alias with the rows.
+        let c = Cursor::new(read.text, read.tokens, read.ctx.mode);
+        let is_given = |at: u32| column_given(&mut c.at(at as usize), insert, table).is_some();
+        all.retain(|column| {
+            column.table.as_ref() != Some(&alias.name) || !is_given(column.tokens.start)
+        });
+        if all.is_empty() {
+            return Ok(by_columns(read, insert, table));
+        }
+    }
     all.into_iter().map(replaced).collect()
 }
 

@@ -120,6 +120,7 @@ impl Build<'_, '_> {
         let mut splices = Splices::default();
         if let InsertSource::Set(_) = insert.source {
             self.set_splices(&mut splices, &mut id);
+            self.alias_splice(&mut splices);
             self.id_behind(&mut splices);
             return splices.apply(text);
         }
@@ -140,6 +141,7 @@ impl Build<'_, '_> {
             body,
         );
         self.column_splice(&mut splices);
+        self.alias_splice(&mut splices);
         self.id_behind(&mut splices);
         splices.apply(text)
     }
@@ -178,26 +180,39 @@ impl Build<'_, '_> {
         self.start_of(self.rows_start().saturating_sub(1))
     }
 
+    /// The id's column, if the rows get a value for it behind their own: it is not named, or is invisible.
+    fn left_out(&self) -> Option<&str> {
+        let auto = self.plan.table.auto_increment.as_ref()?;
+        let lacks_it = |r: &usize| self.is_generated(*r) && self.plan.auto_value(*r).is_none();
+        self.rows.iter().any(lacks_it).then_some(&auto.column)
+    }
+
+    /// An alias that names each value of a row needs a name for that one too.
+    fn alias_splice(&self, splices: &mut Splices) {
+        let alias = self.plan.insert.alias.as_ref();
+        if let (Some((_, list)), Some(_)) =
+            (alias.and_then(|a| a.columns.as_ref()), self.left_out())
+        {
+            let close = self.start_of(list.end - 1);
+            splices.replace(close..close, ", `__shardwright_id`".to_string());
+        }
+    }
+
     /// A statement without a column list gets one; one that left the id's column out gets that.
     fn column_splice(&self, splices: &mut Splices) {
         if self.plan.lists_no_columns() {
             let at = self.values_start();
-            let columns = self.plan.table.definition.visible();
-            let names: Vec<_> = columns.map(|c| sql::ident::quote_name(&c.name)).collect();
+            let columns = self.plan.table.definition.visible().map(|c| &*c.name);
+            let names: Vec<_> = columns
+                .chain(self.left_out())
+                .map(sql::ident::quote_name)
+                .collect();
             return splices.replace(at..at, format!("({}) ", names.join(", ")));
         }
-        let Some(auto) = &self.plan.table.auto_increment else {
+        let Some(name) = self.left_out().map(sql::ident::quote_name) else {
             return;
         };
-        let left_out = self
-            .rows
-            .iter()
-            .any(|r| self.is_generated(*r) && self.plan.auto_value(*r).is_none());
-        if !left_out {
-            return;
-        }
         let tokens = self.cx.args.tokens;
-        let name = sql::ident::quote_name(&auto.column);
         let at = |i: u32| tokens.get(i as usize).map_or(0, |t| t.start as usize);
         match (self.plan.insert.columns_close, &self.plan.insert.columns) {
             (Some(close), Some(columns)) if columns.is_empty() => {

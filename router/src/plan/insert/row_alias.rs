@@ -1,0 +1,60 @@
+//! `INSERT ... AS new ON DUPLICATE KEY UPDATE n = new.n` (MySQL): which inserted value a name stands for.
+
+use crate::plan::Read;
+use catalog::{SameName, Table};
+use sql::TokenRange;
+use sql::cursor::Cursor;
+use sql::ident::quote_name;
+use sql::insert::Insert;
+use sql::lexer::Op;
+
+/// Reads a name. If it is that of a value of the new row: the column that this goes into.
+pub(super) fn column_given(c: &mut Cursor<'_>, insert: &Insert, table: &Table) -> Option<String> {
+    let alias = insert.alias.as_ref()?;
+    let mut name = c.name()?;
+    if c.eat_op(Op::Dot) {
+        name = c.name().filter(|_| name == alias.name)?;
+    } else if alias.columns.is_none() || table.has_column(&name) {
+        return None;
+    }
+    if c.is_op(Op::Dot) || c.is_op(Op::LParen) {
+        return None;
+    }
+    let inserted: Vec<&String> = match insert.columns.as_deref() {
+        None | Some([]) => table.definition.visible().map(|c| &c.name).collect(),
+        Some(named) => named.iter().collect(),
+    };
+    let column = match &alias.columns {
+        Some((names, _)) if names.len() != inserted.len() => None,
+        Some((names, _)) => inserted.get(names.iter().position(|n| n.is_name(&name))?),
+        None => inserted.iter().find(|c| c.is_name(&name)),
+    };
+    column.map(|c| c.to_string())
+}
+
+/// For rows that a server has computed, and that go on with all their columns: what takes the place of the
+/// alias's own names for the values, and of their list.
+pub(super) fn by_columns(
+    read: Read<'_>,
+    insert: &Insert,
+    table: &Table,
+) -> Vec<(TokenRange, String)> {
+    let Some(alias) = &insert.alias else {
+        return Vec::new();
+    };
+    let Some((_, list)) = &alias.columns else {
+        return Vec::new();
+    };
+    let mut out = vec![(TokenRange::new(list.start, list.end), " ".to_string())];
+    let c = Cursor::new(read.text, read.tokens, read.ctx.mode);
+    for at in list.end as usize..read.tokens.len() {
+        let mut name = c.at(at);
+        if !c.at(at - 1).is_op(Op::Dot)
+            && let Some(column) = column_given(&mut name, insert, table)
+        {
+            let text = format!(" {}.{} ", quote_name(&alias.name), quote_name(&column));
+            out.push((TokenRange::new(at as u32, name.index as u32), text));
+        }
+    }
+    out
+}
