@@ -8,6 +8,7 @@ pub mod block;
 mod build;
 pub mod by_key;
 pub mod calls;
+mod change_with;
 pub mod class;
 mod colocation;
 pub mod comparison;
@@ -235,6 +236,7 @@ impl<'a> Builder<'a> {
     fn statement(&mut self, ast: &'a Statement) {
         let whole = self.outline.as_ref().map(Outline::whole);
         match ast {
+            Statement::Query(q) if self.change_with(q) => {}
             Statement::Query(q) => {
                 self.query(q, block::Place::Statement, None, whole);
             }

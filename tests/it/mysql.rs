@@ -159,6 +159,7 @@ async fn mysql_shards_answer_together() {
         ("several", compare::SEVERAL, 700),
         ("writes", compare::WRITES, 150),
         ("through_views", crate::views::THROUGH_VIEWS, 150),
+        ("with", include_str!("../compare/changes_with.sql"), 50),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
@@ -181,11 +182,6 @@ async fn mysql_shards_answer_together() {
         errors.push(c.query_drop(sql).await.map_err(|e| e.to_string()));
     }
     assert_eq!(errors[0], errors[1]);
-    // Of a change with WITH nothing is done, or all.
-    let sql =
-        "WITH c AS (SELECT id FROM own.groups) DELETE FROM own.t WHERE id IN (SELECT id FROM c)";
-    let (code, text) = crate::cluster::error_of(&mut ours, sql).await;
-    assert_eq!(code, 1235, "{text}");
     let sql = "WITH c AS (SELECT RAND() FROM several.u) SELECT COUNT(*) FROM c a JOIN c b";
     let (code, text) = crate::cluster::error_of(&mut ours, sql).await;
     assert!(code == 1235 && text.contains("used twice"), "{text}");

@@ -152,7 +152,7 @@ pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
         false => None,
     };
     if let Some(verb) = behind(&WRITE_MODIFIERS, &[]) {
-        return verb == 0 && word(0, &["UPDATE", "DELETE"]);
+        return word(verb, &["UPDATE", "DELETE"]) && verb == verb_at(text, tokens);
     }
     behind(
         &SELECT_MODIFIERS,
@@ -190,16 +190,17 @@ fn is_remainder(text: &[u8], tokens: &[Token], at: usize) -> bool {
 /// JOIN, which binds closer than a comma.
 fn joining_commas(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
+    let verb = verb_at(text, tokens);
     let Some(set) = top_level(tokens)
         .find(|i| is(*i, b"SET"))
-        .filter(|_| is(0, b"UPDATE"))
+        .filter(|_| is(verb, b"UPDATE"))
     else {
         return Vec::new();
     };
-    if (0..set).any(|i| is(i, b"RIGHT")) {
+    if (verb..set).any(|i| is(i, b"RIGHT")) {
         return Vec::new();
     }
-    let comma = |i: &usize| tokens[*i].kind == TokenKind::Op(Op::Comma);
+    let comma = |i: &usize| *i > verb && tokens[*i].kind == TokenKind::Op(Op::Comma);
     top_level(tokens)
         .take_while(|i| *i < set)
         .filter(comma)
@@ -210,13 +211,14 @@ fn joining_commas(text: &[u8], tokens: &[Token]) -> Vec<usize> {
 fn target_stars(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
     let first = |w: &[u8]| top_level(tokens).find(|i| is(*i, w));
-    let Some(from) = first(b"FROM").filter(|_| is(0, b"DELETE")) else {
+    let verb = verb_at(text, tokens);
+    let Some(from) = first(b"FROM").filter(|_| is(verb, b"DELETE")) else {
         return Vec::new();
     };
     let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     let condition = first(b"WHERE").unwrap_or(tokens.len());
     let end = first(b"USING").filter(|u| *u < condition && is_targets_end(tokens, *u));
-    let dots = (0..end.unwrap_or(from)).filter(|i| op(*i, Op::Dot) && op(i + 1, Op::Star));
+    let dots = (verb..end.unwrap_or(from)).filter(|i| op(*i, Op::Dot) && op(i + 1, Op::Star));
     dots.flat_map(|i| [i, i + 1]).collect()
 }
 
@@ -225,6 +227,19 @@ fn is_targets_end(tokens: &[Token], using: usize) -> bool {
     tokens
         .get(using + 1)
         .is_none_or(|t| t.kind != TokenKind::Op(Op::LParen))
+}
+
+/// Where the verb of an UPDATE or DELETE stands: behind its WITH, if it has one. 0 for other statements.
+pub fn verb_at(text: &[u8], tokens: &[Token]) -> usize {
+    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
+    if !is(0, b"WITH") {
+        return 0;
+    }
+    let closing = top_level(tokens).filter(|i| tokens[*i].kind == TokenKind::Op(Op::RParen));
+    let mut behind = closing.map(|i| i + 1);
+    behind
+        .find(|i| is(*i, b"UPDATE") || is(*i, b"DELETE"))
+        .unwrap_or(0)
 }
 
 /// Tokens outside of parentheses.

@@ -26,6 +26,8 @@ pub(super) struct Builder<'a> {
     pub tokens: &'a [Token],
     /// `None` if the parentheses do not match; then no place is known.
     pub outline: Option<Outline<'a>>,
+    /// Where the verb of an UPDATE or DELETE stands.
+    pub verb: u32,
     /// The block that is read, whose names count.
     pub block: Option<BlockId>,
     /// Queries around what is read, outermost first.
@@ -59,6 +61,7 @@ impl<'a> Builder<'a> {
             mode: ctx.mode,
             tokens,
             outline,
+            verb: 0,
             block: None,
             queries: Vec::new(),
             depth: 0,
@@ -130,21 +133,7 @@ impl<'a> Builder<'a> {
         around: Option<BlockId>,
         tokens: Option<TokenRange>,
     ) -> QueryId {
-        let id = self.out.queries.len();
-        self.out.queries.push(Query {
-            ast: q,
-            place,
-            ctes: Vec::new(),
-            body: Body::Unknown,
-            order_by: Vec::new(),
-            limit: None,
-            offset: None,
-            tokens,
-            clauses: TailClauses::default(),
-            outer: Vec::new(),
-            has_unresolved: false,
-        });
-        self.queries.push(id);
+        let id = self.enter(q, place, tokens);
         let outside = std::mem::replace(&mut self.block, around);
         if let Some(with) = &q.with {
             self.with(id, with, around);
@@ -168,8 +157,33 @@ impl<'a> Builder<'a> {
         id
     }
 
+    /// Adds a query without parts; it is around what is read next.
+    pub(super) fn enter(
+        &mut self,
+        q: &'a ast::Query,
+        place: Place,
+        tokens: Option<TokenRange>,
+    ) -> QueryId {
+        let id = self.out.queries.len();
+        self.out.queries.push(Query {
+            ast: q,
+            place,
+            ctes: Vec::new(),
+            body: Body::Unknown,
+            order_by: Vec::new(),
+            limit: None,
+            offset: None,
+            tokens,
+            clauses: TailClauses::default(),
+            outer: Vec::new(),
+            has_unresolved: false,
+        });
+        self.queries.push(id);
+        id
+    }
+
     /// Where a query's body begins, behind its WITH.
-    fn body_start(&self, q: &ast::Query, tokens: Option<TokenRange>) -> Option<u32> {
+    pub(super) fn body_start(&self, q: &ast::Query, tokens: Option<TokenRange>) -> Option<u32> {
         let start = tokens?.start;
         match q.with.as_ref().map(|w| w.cte_tables.last()) {
             None => Some(start),
@@ -177,7 +191,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn with(&mut self, id: QueryId, with: &'a ast::With, around: Option<BlockId>) {
+    pub(super) fn with(&mut self, id: QueryId, with: &'a ast::With, around: Option<BlockId>) {
         if with.recursive {
             self.check_recursive(with);
         }

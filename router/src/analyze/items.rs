@@ -73,7 +73,7 @@ impl<'a> Builder<'a> {
             return Default::default();
         };
         let whole = outline.whole();
-        let clauses = outline.select(0, whole.end);
+        let clauses = outline.select(self.verb, whole.end);
         let tail = outline.tail(TokenRange::new(clauses.end, whole.end), true);
         (Some(clauses), tail)
     }

@@ -25,7 +25,8 @@ impl<'a> Analysis<'a> {
     pub fn leading_table(&self) -> Option<LeadingTable> {
         let block = self.blocks.first()?;
         let (clauses, query) = (block.clauses?, block.query.map(|q| &self.queries[q]));
-        let is_whole = query.is_none_or(|q| q.place == Place::Statement && q.ctes.is_empty());
+        let is_whole = query.is_none_or(|q| q.place == Place::Statement);
+        let is_whole = is_whole && self.queries.first().is_none_or(|q| q.ctes.is_empty());
         if !is_whole || !self.uses_each_table_once() || self.instances.len() < 2 {
             return None;
         }

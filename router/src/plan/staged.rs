@@ -226,6 +226,7 @@ impl Read<'_> {
             ignores: self
                 .tokens
                 .iter()
+                .skip(sql::parse::verb_at(self.text, self.tokens))
                 .take(4)
                 .any(|t| is_word(self.text, *t, b"IGNORE")),
         };
@@ -465,7 +466,6 @@ impl Read<'_> {
 
     /// Tables whose rows an UPDATE or DELETE may change; all that it names if that is not certain.
     fn targets(self, analysis: Option<&Analysis<'_>>) -> Vec<Arc<Table>> {
-        // In front of a change with WITH stand queries of others.
         let is_change = |b: &&Block<'_>| !matches!(b.kind, BlockKind::Select(_));
         let block = analysis.and_then(|a| Some((a, a.blocks.first().filter(is_change)?)));
         let mut out: Vec<Arc<Table>> = Vec::new();

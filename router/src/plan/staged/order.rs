@@ -8,6 +8,7 @@ use catalog::Table;
 use catalog::definition::Action;
 use sql::cursor::Cursor;
 use sql::lexer::{Op, TokenKind};
+use sql::parse::verb_at;
 use std::sync::Arc;
 
 /// How the rows of a change follow each other.
@@ -42,8 +43,7 @@ impl<'a> Read<'a> {
         analysis: Option<&Analysis<'_>>,
         targets: &mut [Arc<Table>],
     ) -> ChangeOrder {
-        let first = self.tokens.first();
-        let deletes = first.is_some_and(|t| is_word(self.text, *t, b"DELETE"));
+        let deletes = self.deletes();
         let block = analysis.and_then(|a| a.blocks.first());
         let is_alone = block.map_or(deletes, |b| b.query.is_none() && b.instances.len() == 1);
         let columns = match (self.clause("ORDER"), &targets[..]) {
@@ -75,6 +75,12 @@ impl<'a> Read<'a> {
             };
         }
         order
+    }
+
+    /// True for a DELETE.
+    pub(super) fn deletes(self) -> bool {
+        let verb = self.tokens.get(verb_at(self.text, self.tokens));
+        verb.is_some_and(|t| is_word(self.text, *t, b"DELETE"))
     }
 
     /// What stands behind a word of the statement itself. The parser does not read all that have RETURNING.

@@ -3,7 +3,6 @@
 
 use super::{Staged, StagedEffect};
 use crate::plan::Read;
-use crate::traits::is_word;
 use catalog::Table;
 use catalog::definition::{RowAccess, Trigger};
 use errors::WriteError;
@@ -35,17 +34,10 @@ impl Read<'_> {
                 // RETURNING shows the rows of the stand-in.
                 added.returning.is_none(),
             ),
-            StagedEffect::Changed
-                if self
-                    .tokens
-                    .first()
-                    .is_some_and(|t| is_word(self.text, *t, b"DELETE")) =>
-            {
-                (
-                    is_at("DELETE"),
-                    !staged.ignores && staged.targets.len() == 1,
-                )
-            }
+            StagedEffect::Changed if self.deletes() => (
+                is_at("DELETE"),
+                !staged.ignores && staged.targets.len() == 1,
+            ),
             // Rows that an UPDATE changes are written anew, and those that it leaves as they are not at all.
             StagedEffect::Changed => return false,
         };

@@ -1,0 +1,59 @@
+-- UPDATE and DELETE with WITH in front, which MySQL knows.
+CREATE TABLE t (id INT PRIMARY KEY, g INT, v INT, up INT, UNIQUE KEY (id, v)) COMMENT 'shard by hash(id)'
+CREATE TABLE u (id INT PRIMARY KEY, t_id INT, n INT) COMMENT 'shard by hash(id)'
+CREATE TABLE r (id INT PRIMARY KEY, n INT) COMMENT 'shard by reference'
+CREATE TABLE one (id INT PRIMARY KEY, n INT)
+INSERT INTO t VALUES (1, 1, 10, 0), (2, 2, 20, 1), (3, 0, 30, 1), (4, 1, 40, 2), (5, 2, 50, 2), (6, 0, 60, 3), (7, 1, 70, 3), (8, 2, 80, 4), (9, 0, 90, 4), (10, 1, 100, 5), (11, 2, 110, 5), (12, 0, 120, 6), (13, 1, 130, 6), (14, 2, 140, 7), (15, 0, 150, 7), (16, 1, 160, 8)
+INSERT INTO u VALUES (1, 5, 1), (2, 10, 2), (3, 4, 3), (4, 9, 4), (5, 3, 5), (6, 8, 6), (7, 2, 7), (8, 7, 8), (9, 1, 9), (10, 6, 10), (11, 0, 11), (12, 5, 12), (13, 10, 13), (14, 4, 14)
+INSERT INTO r VALUES (0, 5), (1, 6), (2, 7)
+INSERT INTO one VALUES (1, 0), (2, 0), (3, 0)
+WITH c AS (SELECT 3 AS i) UPDATE t SET v = v + 1 WHERE id = 3
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT 3 AS i UNION SELECT 4) UPDATE t SET v = v + 1 WHERE id IN (SELECT i FROM c)
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT * FROM u WHERE id = 2) UPDATE t SET v = (SELECT n FROM c) WHERE id = 2
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT * FROM u WHERE id = 2) UPDATE t SET v = v + (SELECT n FROM c)
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT * FROM u) UPDATE t SET v = (SELECT SUM(n) FROM c) WHERE id = 5
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT * FROM u WHERE n > 4) UPDATE t JOIN c ON c.id = t.id SET t.v = t.v + c.n
+SELECT * FROM t ORDER BY id
+WITH c (k, s) AS (SELECT t_id, SUM(n) FROM u GROUP BY t_id) UPDATE t JOIN c ON c.k = t.id SET v = s
+SELECT * FROM t ORDER BY id
+WITH c (id, n) AS (SELECT t_id, id FROM u WHERE id < 12) UPDATE t JOIN c USING (id) SET v = n WHERE id = 5
+SELECT * FROM t ORDER BY id
+WITH a AS (SELECT g, MAX(v) AS m FROM t GROUP BY g), b AS (SELECT * FROM a WHERE g > 0) UPDATE t, b SET v = m - v WHERE b.g = t.g
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT id FROM u ORDER BY n DESC LIMIT 3) UPDATE t SET v = 1 WHERE id IN (SELECT id FROM c) ORDER BY id LIMIT 2
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT id FROM u ORDER BY n LIMIT 5) UPDATE t JOIN c ON c.id = t.id SET v = v + 7
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT t_id FROM u) UPDATE t SET v = v + 1 WHERE id IN (SELECT t_id FROM c) AND id + 1 IN (SELECT t_id FROM c)
+SELECT * FROM t ORDER BY id
+WITH u AS (SELECT 6 AS id) UPDATE t SET v = 66 WHERE id IN (SELECT id FROM u)
+SELECT * FROM t ORDER BY id
+WITH u AS (SELECT id + 1 AS id FROM u WHERE n < 4) UPDATE t JOIN u USING (id) SET v = v + 100
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT MAX(n) AS m FROM u) UPDATE t SET id = id + 10 * (SELECT m FROM c) WHERE id > 14
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT MIN(n) AS m FROM u) UPDATE IGNORE t SET id = id + (SELECT m FROM c) WHERE id = 13
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT g, COUNT(*) AS n FROM t GROUP BY g) UPDATE r JOIN c ON c.g = r.id SET r.n = c.n
+SELECT * FROM r ORDER BY id
+WITH c AS (SELECT 1 AS i) UPDATE r SET n = n + 1 WHERE id IN (SELECT i FROM c)
+SELECT * FROM r ORDER BY id
+WITH c AS (SELECT g, COUNT(*) AS n FROM t GROUP BY g) UPDATE one JOIN c ON c.g = one.id SET one.n = c.n
+SELECT * FROM one ORDER BY id
+WITH c AS (SELECT * FROM t) UPDATE c SET v = 1
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT t_id FROM u WHERE n < 3) DELETE FROM t WHERE id IN (SELECT t_id FROM c)
+SELECT * FROM t ORDER BY id
+WITH RECURSIVE c AS (SELECT id FROM t WHERE id = 3 UNION ALL SELECT t.id FROM t JOIN c ON t.up = c.id) DELETE t.* FROM t JOIN c ON c.id = t.id
+SELECT * FROM t ORDER BY id
+WITH c AS (SELECT id, ROW_NUMBER() OVER (PARTITION BY t_id ORDER BY id) AS place FROM u) DELETE FROM u WHERE id IN (SELECT id FROM c WHERE place > 1)
+SELECT * FROM u ORDER BY id
+WITH c AS (SELECT id FROM t) DELETE FROM u WHERE t_id NOT IN (SELECT id FROM c) ORDER BY n DESC LIMIT 2
+SELECT * FROM u ORDER BY id
+WITH c AS (SELECT 1) DELETE FROM u ORDER BY n LIMIT 2
+SELECT * FROM u ORDER BY id
