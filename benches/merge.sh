@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # What do reads over several shards cost? A table of 2 x N rows over two shards, and the same rows on one server;
 # each statement on both in turn, one client, rows taken in full. Prints the median of each and their ratio.
+# "alone" is the same text sent straight to both shards at once, with nothing merged: what the machine gains by two servers.
 #
 #   [BIN=target/release] benches/merge.sh [rounds, default 7] [rows per shard, default 100000]
 set -euo pipefail
@@ -18,6 +19,12 @@ start one 1 $((port + 1)) $((admin + 1))
 two() { mariadb --no-defaults -h127.0.0.1 -P$port -uroot "$@"; }
 socket=$(find "$dir/one" -name mysqld.sock | head -1)
 one() { mariadb --no-defaults -S "$socket" -uroot "$@"; }
+mapfile -t sockets < <(find "$dir/two" -name mysqld.sock)
+alone() {
+  mariadb --no-defaults -S "${sockets[0]}" -uroot "$@" &
+  mariadb --no-defaults -S "${sockets[1]}" -uroot "$@"
+  wait $!
+}
 columns="id INT NOT NULL PRIMARY KEY, g INT NOT NULL, v INT NOT NULL, d DECIMAL(10,2) NOT NULL, s VARCHAR(20) NOT NULL"
 two -e "CREATE DATABASE b; USE b; CREATE TABLE t ($columns) SHARD BY HASH (id)"
 one -e "CREATE DATABASE b; USE b; CREATE TABLE t ($columns)"
@@ -51,24 +58,27 @@ seconds() { # side statement [times]: one execution, in seconds, without that st
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 idle_one=$(for _ in $(seq "$rounds"); do seconds one "SELECT 1"; done | median)
 idle_two=$(for _ in $(seq "$rounds"); do seconds two "SELECT 1"; done | median)
+idle_alone=$(for _ in $(seq "$rounds"); do seconds alone "SELECT 1"; done | median)
 pid=$(cat "$dir"/two/proxy/pid 2>/dev/null || pgrep -f "$dir/two" | head -1)
 cpu() { awk '{ print ($14 + $15) / 100 }' "/proc/$pid/stat"; }
 peak() { awk '/VmHWM/ { print $2 }' "/proc/$pid/status"; }
 before=$(peak)
-printf '%-62s %9s %9s %6s %9s\n' statement "one ms" "two ms" ratio "proxy CPU"
+printf '%-62s %9s %9s %6s %6s %9s\n' statement "one ms" "two ms" ratio alone "proxy CPU"
 while read -r statement; do
-  a=() b=()
+  a=() b=() both=()
   seconds two "$statement" >/dev/null
   times=$(seconds one "$statement" | awk '{ print int(0.4 / $1) + 1 }')
   start=$(cpu)
   for _ in $(seq "$rounds"); do
     a+=("$(seconds one "$statement" "$times")")
     b+=("$(seconds two "$statement" "$times")")
+    both+=("$(seconds alone "$statement" "$times")")
   done
   end=$(cpu)
   x=$(printf '%s\n' "${a[@]}" | median) y=$(printf '%s\n' "${b[@]}" | median)
-  awk -v s="$statement" -v x="$x" -v y="$y" -v c="$start" -v d="$end" -v n=$((rounds * times)) \
-    'BEGIN { printf "%-62s %9.1f %9.1f %6.2f %6.1f ms\n", s, x * 1000, y * 1000, y / x, (d - c) / n * 1000 }'
+  z=$(printf '%s\n' "${both[@]}" | median)
+  awk -v s="$statement" -v x="$x" -v y="$y" -v z="$z" -v c="$start" -v d="$end" -v n=$((rounds * times)) \
+    'BEGIN { printf "%-62s %9.1f %9.1f %6.2f %6.2f %6.1f ms\n", s, x * 1000, y * 1000, y / x, z / x, (d - c) / n * 1000 }'
 done <<'SQL'
 SELECT COUNT(*), SUM(v) FROM t
 SELECT * FROM t ORDER BY v LIMIT 10
