@@ -2,7 +2,7 @@
 
 use crate::{Cluster, ShardConfig, machine, owner, prepare};
 use admin_types::report::{Finding, Severity};
-use shard::{ConnClass, Login, ServerConn, ShardError, Timeouts};
+use shard::{ConnClass, Login, ServerConn, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -74,7 +74,7 @@ pub(crate) async fn probe(
     let mut out = inspect(&subject, &login).await;
     let catalog = cluster.catalog();
     // Before its tables are named: a server of the other kind is likely to have some.
-    if let Ok(conn) = connect(&login).await {
+    if let Ok(mut conn) = connect(&login).await {
         let differs = cluster
             .shards
             .kind
@@ -93,6 +93,10 @@ pub(crate) async fn probe(
         };
         let finding = Finding::new(Severity::Critical, &subject, text, advice);
         out.extend((!advice.is_empty()).then_some(finding));
+        if !as_guest && let Ok(defaults) = ServerDefaults::of(&mut conn).await {
+            let why = cluster.shards.kind.differs_in(&account.name, &defaults);
+            out.extend(why.map(|why| set_up_wrongly(&subject, why)));
+        }
     }
     if let Some(known) = catalog.shard_named(&account.name) {
         let place = owner::inspect_place(&subject, &login, (&catalog, known.id)).await;
@@ -117,6 +121,12 @@ pub(crate) async fn inspect(subject: &str, login: &Login) -> Vec<Finding> {
         Ok(Err(e)) => vec![down(subject, login, e.to_string())],
         Err(_) => vec![down(subject, login, late())],
     }
+}
+
+fn set_up_wrongly(subject: &str, why: String) -> Finding {
+    let advice =
+        "change the server's configuration: answers would be wrong, so proxies do not use it";
+    Finding::new(Severity::Critical, subject, why, advice)
 }
 
 fn down(subject: &str, login: &Login, why: String) -> Finding {
@@ -151,6 +161,8 @@ async fn ask(subject: &str, login: &Login) -> Result<Vec<Finding>, ShardError> {
     let mut out = vec![Finding::ok(subject, format!("answers, version {version}"))];
     out.extend(WANTED.iter().filter_map(|w| check(subject, w, &variables)));
     let middle = before + before.elapsed().unwrap_or_default() / 2;
+    let obstacle = ServerDefaults::of(&mut conn).await?.obstacle();
+    out.extend(obstacle.map(|why| set_up_wrongly(subject, why)));
     let here = middle
         .duration_since(UNIX_EPOCH)
         .map_or(0, |d| d.as_millis());

@@ -140,17 +140,20 @@ impl Shared {
         risk.map(|(name, _)| name.clone())
     }
 
-    /// The sql_mode of new sessions.
-    pub(crate) fn default_sql_mode(&self) -> String {
+    /// What new sessions begin with.
+    pub(crate) fn defaults(&self) -> Arc<shard::ServerDefaults> {
         let oldest = self.directory.oldest();
-        oldest.map(|d| d.sql_mode).unwrap_or_default()
+        oldest.map(|d| d.defaults).unwrap_or_default()
     }
 
     /// The isolation level of new sessions; where shards differ, the weakest.
     pub(crate) fn default_isolation(&self) -> shard::Isolation {
         let shards = self.directory.all();
         let known = shards.iter().filter_map(|(_, h)| h.health.known());
-        known.map(|d| d.isolation).min().unwrap_or_default()
+        known
+            .map(|d| d.defaults.isolation())
+            .min()
+            .unwrap_or_default()
     }
 
     /// Notes that a worker plans against this epoch.

@@ -81,6 +81,12 @@ pub(crate) struct Session {
 }
 
 impl Session {
+    /// True if its servers may sort and group texts by fewer bytes than the planner counts on.
+    pub(crate) fn may_sort_by_less(&self) -> bool {
+        let is_set = self.client.settings.all.get("max_sort_length").is_some();
+        is_set || self.worker.default_sort_bytes.get() < shard::defaults::USUAL_SORT_BYTES
+    }
+
     /// A session that just logged in.
     pub(crate) fn new(
         worker: Rc<Worker>,

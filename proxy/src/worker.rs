@@ -93,6 +93,10 @@ pub(crate) struct Worker {
     pub flavor: Cell<Flavor>,
     /// Of sessions that have set none.
     pub default_isolation: Cell<shard::Isolation>,
+    /// Their auto_increment_increment and auto_increment_offset.
+    pub default_id_steps: Cell<(u64, u64)>,
+    /// Their max_sort_length.
+    pub default_sort_bytes: Cell<usize>,
     default_mode: Cell<LexMode>,
     no_auto_value_on_zero: Cell<bool>,
     lexers: RefCell<Vec<Lexed>>,
@@ -139,6 +143,8 @@ impl Worker {
             text_keys: Rc::default(),
             flavor: Cell::new(shared.flavor()),
             default_isolation: Cell::default(),
+            default_id_steps: Cell::default(),
+            default_sort_bytes: Cell::default(),
             default_mode: Cell::default(),
             no_auto_value_on_zero: Cell::new(false),
             lexers: RefCell::default(),
@@ -206,8 +212,11 @@ impl Worker {
     fn refresh_modes(&self) {
         self.flavor.set(self.shared.flavor());
         self.default_isolation.set(self.shared.default_isolation());
-        let mode = self.shared.default_sql_mode();
-        self.default_mode.set(LexMode::from_sql_mode(&mode));
+        let defaults = self.shared.defaults();
+        self.default_id_steps.set(defaults.id_steps());
+        self.default_sort_bytes.set(defaults.sort_bytes());
+        let mode = defaults.sql_mode();
+        self.default_mode.set(LexMode::from_sql_mode(mode));
         self.no_auto_value_on_zero
             .set(mode.contains("NO_AUTO_VALUE_ON_ZERO"));
     }

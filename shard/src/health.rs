@@ -5,14 +5,14 @@
 //! up, and new statements fail at once with the reason, until a check gets an answer.
 
 use crate::conn::{ConnClass, ServerConn};
+use crate::defaults::ServerDefaults;
 use crate::error::ShardError;
-use crate::isolation::Isolation;
 use crate::kind::ServerKind;
 use crate::login::Login;
 use sql::Flavor;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -67,10 +67,8 @@ pub struct Detail {
     pub flavor: Flavor,
     /// The version as it greets clients with (MariaDB 10 puts "5.5.5-" in front).
     pub greeting: String,
-    /// Its sql_mode, as new sessions get it.
-    pub sql_mode: String,
-    /// Its isolation level, as new sessions get it.
-    pub isolation: Isolation,
+    /// What new sessions get.
+    pub defaults: Arc<ServerDefaults>,
     /// Replicas follow its binary log, or did at an earlier check.
     pub has_replicas: bool,
     /// Why the last check failed; empty if it did not.
@@ -136,7 +134,7 @@ impl InstanceHealth {
     }
 
     /// Asks the instance over `conn`, which is made anew if it broke. One of another `kind` than the shards
-    /// before it counts as one that does not answer.
+    /// before it, or with settings under which answers would be wrong, is down at once.
     pub async fn check(
         &self,
         login: &Login,
@@ -147,10 +145,7 @@ impl InstanceHealth {
         let (started, connected) = (Instant::now(), conn.is_some());
         let limit = login.timeouts.connect;
         let result = match tokio::time::timeout(limit, ask(login, conn)).await {
-            Ok(result) => result.map_err(|e| e.to_string()).and_then(|found| {
-                kind.admit(found.flavor)?;
-                Ok(found)
-            }),
+            Ok(result) => result.map_err(|e| e.to_string()),
             Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
         };
         match result {
@@ -159,7 +154,11 @@ impl InstanceHealth {
                 if connected {
                     self.note_check(started.elapsed());
                 }
-                self.answered(login, found);
+                let admitted = kind.admit(found.flavor);
+                match admitted.and_then(|()| kind.admit_defaults(&login.shard, &found.defaults)) {
+                    Ok(()) => self.answered(login, found),
+                    Err(why) => self.failed(login, why, started, Duration::ZERO),
+                }
             }
             Err(error) => {
                 *conn = None;
@@ -195,10 +194,10 @@ impl InstanceHealth {
         };
         self.down.store(now == Answers::Down, Ordering::Relaxed);
         match (self.answers.send_replace(now), now) {
-            (Answers::Yes, _) => {
+            (Answers::Yes, Answers::NotNow) => {
                 tracing::warn!(shard = %login.shard, %error, "the shard does not answer");
             }
-            (Answers::NotNow, Answers::Down) => {
+            (Answers::Yes | Answers::NotNow, Answers::Down) => {
                 tracing::error!(
                     shard = %login.shard, %error,
                     "the shard counts as down: what waits for it is given up"
@@ -242,17 +241,12 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
             slot.insert(ServerConn::connect(login, class, Rc::default(), 1).await?)
         }
     };
-    let isolation = Flavor::from_version(&conn.version).isolation_variable();
-    let sql = format!("SELECT VERSION(), @@GLOBAL.sql_mode, @@GLOBAL.{isolation}");
-    let answer = conn.run(&sql).await?;
-    let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
-    let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
-    let version = row.next().unwrap_or_default();
+    let defaults = Arc::new(ServerDefaults::of(conn).await?);
+    let version = defaults.version.clone();
     Ok(Detail {
         flavor: Flavor::from_version(&version),
         version,
-        sql_mode: row.next().unwrap_or_default(),
-        isolation: Isolation::of(&row.next().unwrap_or_default()).unwrap_or_default(),
+        defaults,
         has_replicas: has_replicas(conn).await?,
         greeting: conn.version.to_string(),
         ..Detail::default()

@@ -78,6 +78,7 @@ mod rights;
 mod roles;
 mod schemas;
 mod seeing;
+mod server_settings;
 mod server_state;
 mod session_state;
 mod sessions;

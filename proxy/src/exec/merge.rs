@@ -70,7 +70,7 @@ impl ServerConns for Branches {
 /// Runs the statement on each shard and merges the answers.
 pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<Merged, Stop> {
     let has_long_groups = s.worker.long_groups.borrow().contains(&run.plan.digest.id);
-    if has_long_groups || s.client.settings.all.get("max_sort_length").is_some() {
+    if has_long_groups || s.may_sort_by_less() {
         // What is sorted by a part of it is not merged.
         return Ok(Merged::NotThisTime);
     }
@@ -119,7 +119,7 @@ pub(super) async fn lock_first_rows(
         return Ok(None);
     };
     // Which of the rows that tie come first, a server with all of them says.
-    let is_cut = s.client.settings.all.get("max_sort_length").is_some();
+    let is_cut = s.may_sort_by_less();
     if is_cut || may_tie && first_locked::ends_in_tie(s, (route, first), run).await? {
         return Ok(None);
     }

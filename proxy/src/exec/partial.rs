@@ -38,7 +38,7 @@ pub(super) async fn run(
 ) -> Result<Merged, Stop> {
     // Parts of the client's text are sent beside names of ours, and values go on as they come. With
     // max_sort_length, shards would group by a part of what one server counts whole.
-    if !s.client.settings.sends_utf8() || s.client.settings.all.get("max_sort_length").is_some() {
+    if !s.client.settings.sends_utf8() || s.may_sort_by_less() {
         return Ok(Merged::NotThisTime);
     }
     let time = write::common_time(s).filter(|_| run.plan.traits.clock);

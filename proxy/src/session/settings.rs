@@ -103,7 +103,7 @@ impl SessionSettings {
     /// The client reads a name with a space behind it as that of a function.
     pub(crate) fn ignore_space(&mut self, worker: &Worker) {
         let mut s = (*self.all).clone();
-        let mode = worker.shared.default_sql_mode();
+        let mode = worker.shared.defaults().sql_mode().to_string();
         let between = if mode.is_empty() { "" } else { "," };
         s.set("sql_mode", &format!("'IGNORE_SPACE{between}{mode}'"));
         self.put(worker, s);

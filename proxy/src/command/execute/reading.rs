@@ -39,7 +39,7 @@ pub(in crate::command) async fn as_prepared(
     if now.get("sql_mode") == then.get("sql_mode") {
         return run(s).await;
     }
-    let default = s.worker.shared.default_sql_mode();
+    let default = s.worker.shared.defaults().sql_mode().to_string();
     let mode = |settings: &Settings| {
         let set = settings.get("sql_mode").map(|m| m.trim_matches('\''));
         set.unwrap_or(&default).to_string()

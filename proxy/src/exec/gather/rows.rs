@@ -50,7 +50,7 @@ async fn passes(
     run: Run<'_>,
 ) -> Result<Filled, Stop> {
     let mut route = Cow::Borrowed(route);
-    if s.client.settings.all.get("max_sort_length").is_some() {
+    if s.may_sort_by_less() {
         route.to_mut().keep_limits_by_texts();
     }
     if route.leading.is_some()

@@ -14,6 +14,7 @@ use router::plan::gather::searches::Searches;
 use router::plan::gather::{GatherRoute, GatherTable};
 use router::{Refusal, Traits};
 use schema::shadow::Shadow;
+use shard::defaults::USUAL_SORT_BYTES;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
 use sql::ident::quote_names;
 use sql::{Flavor, LexMode, Lexed, TokenRange};
@@ -28,7 +29,7 @@ pub(in crate::exec) fn copying_settings(mut settings: Settings) -> Settings {
     // It would cut the answers of SHOW too.
     settings.set("sql_select_limit", "DEFAULT");
     // Rows that differ behind it would be taken for repeats.
-    settings.set("max_sort_length", "DEFAULT");
+    settings.set("max_sort_length", &USUAL_SORT_BYTES.to_string());
     settings
 }
 

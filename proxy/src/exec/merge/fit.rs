@@ -84,6 +84,7 @@ impl Fit {
             visible: columns.len().saturating_sub(route.hidden),
             pads,
             mariadb: worker.flavor.get().mariadb,
+            sort_bytes: worker.default_sort_bytes.get(),
         };
         Ok(fitting.fit(route))
     }
@@ -144,6 +145,8 @@ struct Fitting<'s> {
     visible: usize,
     pads: HashMap<String, Pad>,
     mariadb: bool,
+    /// Servers sort texts by so many bytes of their weights (max_sort_length).
+    sort_bytes: usize,
 }
 
 impl Fitting<'_> {
@@ -151,7 +154,7 @@ impl Fitting<'_> {
         let keys = |list: &[SortKey]| -> Option<Vec<Reader>> {
             let reader = |k: &SortKey| self.reader(k.at, &k.by, k.is_descending);
             let readers = list.iter().map(reader);
-            let readers = readers.map(|r| Some(r?.of_sorted(self.mariadb)));
+            let readers = readers.map(|r| Some(r?.of_sorted(self.mariadb, self.sort_bytes)));
             readers.collect()
         };
         let groups = match &route.groups {

@@ -12,8 +12,6 @@ use wire::resultset::RowFormat;
 pub(super) const UNSIGNED: u16 = 0x20;
 /// Decimals from which on a column says that its point is floating.
 pub(super) const DECIMALS_FLOATING: u8 = 31;
-/// Servers sort texts by so many bytes of their weights (max_sort_length).
-const SORTED_BYTES: usize = 1024;
 
 /// A value to compare.
 #[derive(Debug, Clone, PartialEq)]
@@ -94,13 +92,13 @@ impl Reader {
     }
 
     /// The same for rows that servers have sorted by the column. MySQL sorts by all of what is not padded.
-    pub(super) fn of_sorted(self, mariadb: bool) -> Self {
+    pub(super) fn of_sorted(self, mariadb: bool, sort_bytes: usize) -> Self {
         let is_cut = match self.reading {
             Reading::Bytes(Pad::Spaces(_)) => true,
             Reading::Bytes(Pad::None) => mariadb,
             _ => false,
         };
-        let bytes_max = if is_cut { SORTED_BYTES } else { usize::MAX };
+        let bytes_max = if is_cut { sort_bytes } else { usize::MAX };
         Self { bytes_max, ..self }
     }
 
