@@ -91,6 +91,12 @@ pub(crate) struct Worker {
     pub text_keys: Rc<TextKeys>,
     /// How version comments are read.
     pub flavor: Cell<Flavor>,
+    /// Of sessions that have set none.
+    pub default_isolation: Cell<shard::Isolation>,
+    /// Their auto_increment_increment and auto_increment_offset.
+    pub default_id_steps: Cell<(u64, u64)>,
+    /// Their max_sort_length.
+    pub default_sort_bytes: Cell<usize>,
     default_mode: Cell<LexMode>,
     no_auto_value_on_zero: Cell<bool>,
     lexers: RefCell<Vec<Lexed>>,
@@ -136,6 +142,9 @@ impl Worker {
             pads: RefCell::default(),
             text_keys: Rc::default(),
             flavor: Cell::new(shared.flavor()),
+            default_isolation: Cell::default(),
+            default_id_steps: Cell::default(),
+            default_sort_bytes: Cell::default(),
             default_mode: Cell::default(),
             no_auto_value_on_zero: Cell::new(false),
             lexers: RefCell::default(),
@@ -202,8 +211,12 @@ impl Worker {
 
     fn refresh_modes(&self) {
         self.flavor.set(self.shared.flavor());
-        let mode = self.shared.default_sql_mode();
-        self.default_mode.set(LexMode::from_sql_mode(&mode));
+        self.default_isolation.set(self.shared.default_isolation());
+        let defaults = self.shared.defaults();
+        self.default_id_steps.set(defaults.id_steps());
+        self.default_sort_bytes.set(defaults.sort_bytes());
+        let mode = defaults.sql_mode();
+        self.default_mode.set(LexMode::from_sql_mode(mode));
         self.no_auto_value_on_zero
             .set(mode.contains("NO_AUTO_VALUE_ON_ZERO"));
     }
