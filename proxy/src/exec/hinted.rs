@@ -105,7 +105,7 @@ async fn ask(
 fn check_reading(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), Stop> {
     let value = |name: &str| assigned.iter().find(|(n, _)| n == name).map(|(_, v)| v);
     if let Some(hinted) = value("sql_mode") {
-        let default = s.worker.shared.default_sql_mode();
+        let default = s.worker.shared.defaults().sql_mode().to_string();
         let own = s.client.settings.all.get("sql_mode").unwrap_or(&default);
         let differs = |mode: &&str| own.contains(mode) != hinted.contains(mode);
         if READING_MODES.iter().any(differs) {
