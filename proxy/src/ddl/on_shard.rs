@@ -222,7 +222,7 @@ impl Change<'_> {
         }
         let mariadb = self.worker.flavor.get().mariadb;
         let taken = async {
-            let names = conn.user_variable_names(mariadb).await?;
+            let names = conn.user_variable_names(mariadb).await?.unwrap_or_default();
             crate::exec::user_variables::take_from((&self.worker, self.client), conn, &names).await
         };
         if taken.await.is_err() {

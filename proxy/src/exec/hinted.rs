@@ -9,7 +9,7 @@ use crate::worker::texts::Assigned;
 use errors::PrepareError;
 use router::{Operator, Plan};
 use shard::verbs::read_back::hinted_variables;
-use sql::hint::{SetVar, blank_out, set_vars};
+use sql::hint::{SetVar, blank_out, is_followed, set_vars};
 use sql::{Token, TokenKind};
 
 /// Ids are the proxy's to give, and few warnings would hide those about the hint.
@@ -48,14 +48,20 @@ pub(super) async fn run(
     run: Run<'_>,
     instead: impl AsyncFnOnce(&mut Session, &[u8], Run<'_>) -> Done,
 ) -> Done {
-    let tokens = run.lexed.tokens.iter();
-    let comments = tokens.filter(|t| t.kind == TokenKind::Hint);
+    let tokens = run.lexed.tokens.iter().enumerate();
+    let comments = tokens.filter(|(_, t)| t.kind == TokenKind::Hint);
     let mut comments = comments
-        .map(|t| (t.range(), set_vars(&run.text[t.range()])))
-        .filter(|(_, hints)| !hints.is_empty());
-    let (Some((place, hints)), None) = (comments.next(), comments.next()) else {
+        .map(|(at, t)| (at, t.range(), set_vars(&run.text[t.range()])))
+        .filter(|(.., hints)| !hints.is_empty());
+    let (Some((at, place, hints)), None) = (comments.next(), comments.next()) else {
         return Err(refused("hints that stand in one comment"));
     };
+    // Passed on, it could come to stand where a shard follows it.
+    if !is_followed(run.text, &run.lexed.tokens, at) {
+        return Err(refused(
+            "hints right behind the first word of a query or a change",
+        ));
+    }
     let comment = &run.text[place.clone()];
     let known = s.worker.statement_variables.borrow().get(comment).cloned();
     let assigned = match known {

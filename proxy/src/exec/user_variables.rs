@@ -70,9 +70,9 @@ pub(super) async fn take_over_all(s: &mut Session, shard: ShardId) -> Result<(),
     let branch = s.branches.held(shard)?;
     let conn = branch.conn()?;
     match conn.user_variable_names(mariadb).await {
-        Ok(names) => take_over(s, shard, &names).await,
+        Ok(Some(names)) => take_over(s, shard, &names).await,
         // The server does not say: only this connection knows them.
-        Err(ShardError::Server { .. }) => {
+        Ok(None) | Err(ShardError::Server { .. }) => {
             branch.pins.variables_apart = true;
             Ok(())
         }

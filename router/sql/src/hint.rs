@@ -1,5 +1,6 @@
 //! SET_VAR in MySQL's optimizer hints: a variable has a value for one statement, wherever the hint stands.
 
+use crate::lexer::{Token, TokenKind};
 use std::ops::Range;
 
 /// Variables that say how a server works, and not what it answers; by how their names begin or end.
@@ -69,6 +70,24 @@ pub fn set_vars(comment: &[u8]) -> Vec<SetVar> {
         n += 1;
     }
     out
+}
+
+/// True if a server follows the hints that are token `at`. It passes over those that anything but blanks
+/// parts from their word, and those behind a word that begins no query or change.
+pub fn is_followed(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    let (Some([earlier @ .., verb, hint]), next) = (tokens.get(..=at), tokens.get(at + 1)) else {
+        return false;
+    };
+    let is = |token: Option<&Token>, words: &[&str]| {
+        let token = token.map_or(&[][..], |t| &text[t.range()]);
+        (words.iter()).any(|w| token.eq_ignore_ascii_case(w.as_bytes()))
+    };
+    let between = &text[verb.range().end..hint.range().start];
+    let is_function = is(Some(verb), &["INSERT", "REPLACE"]) && is(next, &["("]);
+    hint.kind == TokenKind::Hint
+        && between.iter().all(u8::is_ascii_whitespace)
+        && !is(earlier.last(), &[".", "FOR", "KEY"])
+        && !is_function
 }
 
 /// Puts blanks in their places, and in that of the comment if it has nothing else.

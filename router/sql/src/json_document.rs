@@ -15,12 +15,17 @@ const COST_MAX: usize = 16 << 20;
 
 /// An expression for the types in a column: of the whole, of all members and of all elements.
 pub fn types_of(column: &str) -> String {
+    // A column that stands for an expression is no argument for JSON_TABLE by itself (1210).
+    types(column, &format!("JSON_TABLE(COALESCE({column})"))
+}
+
+/// `table` is the FROM that lists values of the column, up to the path.
+fn types(column: &str, table: &str) -> String {
     let names = Vec::from_iter(NAMES.iter().map(|(name, _)| format!("'{name}'"))).join(",");
     let number = |of: &str| format!("FIELD(IFNULL(JSON_TYPE({of}), 'NULL'), {names})");
-    // A column of a view that the server merges is no argument for JSON_TABLE by itself (1210).
     let list = |path: &str| {
         format!(
-            "IFNULL((SELECT JSON_ARRAYAGG({}) FROM JSON_TABLE(COALESCE({column}), '{path}' \
+            "IFNULL((SELECT JSON_ARRAYAGG({}) FROM {table}, '{path}' \
              COLUMNS (__shardwright_value JSON PATH '$')) AS __shardwright_values), '')",
             number("__shardwright_value")
         )
@@ -31,8 +36,20 @@ pub fn types_of(column: &str) -> String {
 
 /// The item of a select list that reads a column for [`Document::read`].
 pub fn selected(column: &str) -> String {
+    with_types(column, &types_of(column))
+}
+
+/// The same for a column of a view. It may stand for a subquery, which JSON_TABLE does not take (1210).
+pub fn selected_of_view(column: &str) -> String {
+    let table = format!(
+        "(SELECT {column} AS __shardwright_whole) AS __shardwright_row, JSON_TABLE(__shardwright_whole"
+    );
+    with_types(column, &types(column, &table))
+}
+
+fn with_types(column: &str, types: &str) -> String {
     // CONCAT gives NULL beyond max_allowed_packet.
-    let both = format!("IFNULL(CONCAT({}, ';', {column}), '')", types_of(column));
+    let both = format!("IFNULL(CONCAT({types}, ';', {column}), '')");
     format!("IF({column} IS NULL, NULL, {both}) AS {COLUMN}")
 }
 

@@ -10,15 +10,21 @@ use wire::framer::Expect;
 /// All that a connection has, on MariaDB.
 const NAMES: &str = "SELECT VARIABLE_NAME FROM information_schema.USER_VARIABLES";
 /// The same on MySQL.
-const NAMES_ON_MYSQL: &str = "SELECT VARIABLE_NAME FROM performance_schema.user_variables_by_thread \
-     WHERE THREAD_ID = (SELECT THREAD_ID FROM performance_schema.threads \
-     WHERE PROCESSLIST_ID = CONNECTION_ID())";
+/// A connection without variables has a row too: none at all means that performance_schema is off.
+const NAMES_ON_MYSQL: &str = "SELECT /*+ SET_VAR(sql_big_selects = 1) */ \
+     COALESCE(v.VARIABLE_NAME, 'shardwright_none') AS name \
+     FROM performance_schema.threads t LEFT JOIN performance_schema.user_variables_by_thread v \
+     ON v.THREAD_ID = t.THREAD_ID WHERE t.PROCESSLIST_ID = CONNECTION_ID()";
 /// The view that shows them to accounts that the manager has made there.
 pub(crate) const OWN_NAMES: &str = "shardwright_sys.own_variables";
 
 impl ServerConn {
     /// The names of its user variables, without those by which the proxies say what a shard is to keep.
-    pub async fn user_variable_names(&mut self, mariadb: bool) -> Result<Vec<String>, ShardError> {
+    /// `None` if the server does not keep a list of them.
+    pub async fn user_variable_names(
+        &mut self,
+        mariadb: bool,
+    ) -> Result<Option<Vec<String>>, ShardError> {
         let names = if mariadb { NAMES } else { NAMES_ON_MYSQL };
         let mut rows = Vec::new();
         if self.has_roles && !mariadb {
@@ -29,11 +35,16 @@ impl ServerConn {
             let answer = self.run_own(&format!("{names} LIMIT {}", u64::MAX)).await?;
             rows = answer.text_rows().map_err(|e| self.broken(e))?;
         }
+        if rows.is_empty() && !mariadb {
+            return Ok(None);
+        }
         let names = rows
             .iter()
             .filter_map(|r| r.first())
             .map(|n| one_spelling(n));
-        Ok(names.filter(|n| !n.starts_with("shardwright_")).collect())
+        Ok(Some(
+            names.filter(|n| !n.starts_with("shardwright_")).collect(),
+        ))
     }
 
     /// No rows if the view does not say.

@@ -53,6 +53,9 @@ pub(super) async fn hold_for_every_step(mut pair: Pair, mut c: Conn) {
         "/*+ NO_HINT() SET_VAR(sql_select_limit = 1) */ 1",
         "/*+ SET_VAR(insert_id = 1) */ 1",
         "/*+ SET_VAR(sql_mode = 'ANSI_QUOTES') */ \"id\"",
+        // A server passes over these.
+        &format!("/* first */ {zone} ts"),
+        &format!("ts, REPLACE {zone} ('a', 'b', 'c')"),
         &format!("{zone} TIMESTAMP '2024-01-01 00:00:00+01:00'"),
         &format!("{zone} (SELECT /*+ SET_VAR(time_zone = '+06:00') */ 1)"),
     ] {
@@ -61,4 +64,6 @@ pub(super) async fn hold_for_every_step(mut pair: Pair, mut c: Conn) {
         assert!(code == 1235 && text.contains("SET_VAR"), "{sql}: {text}");
         c.query_drop(format!("{sql} WHERE id = 1")).await.unwrap();
     }
+    let (_, text) = error_of(&mut c, &format!("SELECT ts FROM hints.t FOR UPDATE {zone}")).await;
+    assert!(text.contains("SET_VAR"), "{text}");
 }

@@ -1,8 +1,11 @@
 //! What stored functions assign follows a session from shard to shard, though its accounts there cannot
 //! read performance_schema.
 
-use crate::cluster::connect;
+use super::{MySql, shard};
+use crate::cluster::{connect, connect_as, error_of};
 use crate::compare::Pair;
+use crate::configured::{Configured, Server};
+use crate::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
 /// `port` is that of a shard.
@@ -29,4 +32,32 @@ pub(super) async fn follow_the_session(mut pair: Pair, port: u16) {
                   WHERE TABLE_NAME IN ('threads', 'user_variables_by_thread', 'own_variables')";
     let opened: Vec<String> = connect(port).await.query(opened).await.unwrap();
     assert_eq!(opened, ["'shardwright_commit'@'%'"]);
+}
+
+/// The only account may read performance_schema, which is off and so lists nothing.
+#[tokio::test]
+async fn mysql_variables_that_are_not_listed_are_not_taken_for_null() {
+    let dir = crate::folder::Folder::new("mysql-unlisted");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let shards = servers.each_ref().map(|server| Server {
+        manages: false,
+        ..shard(server)
+    });
+    let proxy = Configured::start("mysql-unlisted-proxy", &shards, &users());
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    for sql in [
+        "CREATE DATABASE u",
+        "CREATE TABLE u.here (id INT PRIMARY KEY) SHARD BY SINGLE ON s1",
+        "CREATE TABLE u.there (id INT PRIMARY KEY) SHARD BY SINGLE ON s2",
+        "INSERT INTO u.here VALUES (7)",
+        "INSERT INTO u.there VALUES (1)",
+        "CREATE FUNCTION u.kept(x INT) RETURNS INT DETERMINISTIC RETURN @kept := x",
+        "SELECT u.kept(id) FROM u.here",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    let here = c.query_first("SELECT @kept FROM u.here").await;
+    assert_eq!(here.unwrap(), Some(7));
+    let (code, text) = error_of(&mut c, "SELECT @kept FROM u.there").await;
+    assert_eq!(code, 1235, "{text}");
 }

@@ -11,6 +11,8 @@ pub struct AsBytes {
     moments: Vec<String>,
     /// MySQL's JSON columns, which travel with the types of their values.
     documents: Vec<String>,
+    /// Its columns may be any expressions.
+    of_view: bool,
 }
 
 impl AsBytes {
@@ -31,6 +33,7 @@ impl AsBytes {
         let documents = all.filter(|c| c.base_type() == "json");
         Self {
             documents: documents.map(|c| c.name.clone()).collect(),
+            of_view: table.is_view(),
             texts: texts.collect(),
             moments: Vec::new(),
         }
@@ -64,7 +67,9 @@ impl AsBytes {
         let item = |column: &String| {
             let is_in = |list: &[String]| list.iter().any(|c| c.is_name(column));
             let c = format!("{prefix}{}", quote_name(column));
-            if self.is_document(column) {
+            if self.is_document(column) && self.of_view {
+                sql::json_document::selected_of_view(&c)
+            } else if self.is_document(column) {
                 sql::json_document::selected(&c)
             } else if is_in(&self.texts) {
                 format!("CONVERT({c} USING binary)")
