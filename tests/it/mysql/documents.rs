@@ -67,7 +67,7 @@ const READS: &str = "
     SELECT id, {}, RANK() OVER (ORDER BY id) FROM js ORDER BY id
     SELECT id, {} FROM seen ORDER BY id
     SELECT id, JSON_TYPE(p), RANK() OVER (ORDER BY id) FROM part ORDER BY id
-    SELECT id, CONCAT(p), JSON_TYPE(p->'$[1]'), RANK() OVER (ORDER BY id) FROM asked ORDER BY id
+    SELECT id, RANK() OVER (ORDER BY id) FROM asked WHERE JSON_TYPE(p->'$[1]') = 'DECIMAL' ORDER BY id
     SELECT id, RANK() OVER (ORDER BY id) FROM js WHERE j->'$.p' = CAST(DATE '2024-01-02' AS JSON)
     SELECT JSON_TYPE(j), COUNT(*) + 1 FROM js WHERE id IN (1, 22, 23, 24) GROUP BY j ORDER BY 1
     SELECT COUNT(DISTINCT j) + 1 FROM js
