@@ -54,6 +54,8 @@ pub(crate) async fn fill(
         let show = format!("SHOW CREATE DATABASE IF NOT EXISTS {}", quote_name(name));
         let made = target.copy(home, &show, 1).await;
         made.map_err(|e| format!("cannot make database {name}: {e}"))?;
+        let alike = target.default_collation(home, name).await;
+        alike.map_err(|e| format!("cannot give database {name} its collation: {e}"))?;
     }
     // In whatever order their foreign keys are.
     let settings = "SET SESSION foreign_key_checks = 0, sql_mode = \
@@ -133,6 +135,16 @@ impl Target<'_> {
             .next()
             .and_then(|r| r.into_iter().nth(column));
         self.run(&create.unwrap_or_default()).await
+    }
+
+    /// Gives a database the default that it has on another shard: it may have been there before.
+    async fn default_collation(&mut self, shard: &str, database: &str) -> Result<(), String> {
+        let collation = self.source(shard).await?.database_collation(database).await;
+        let Some(collation) = collation.map_err(|e| e.to_string())? else {
+            return Ok(());
+        };
+        let done = self.conn.put_database_collation(database, &collation).await;
+        done.map_err(|e| e.to_string())
     }
 
     /// Makes a view as another shard has it, or a table unless it is there.

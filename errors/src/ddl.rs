@@ -37,6 +37,11 @@ area! {
         "CREATE TABLE ... SELECT over several shards cannot give {table} a PARTITION BY; create it, then \
          INSERT the rows";
 
+    /// Servers of other versions or settings would compare the texts of one table differently.
+    CollationDiffers { charset: String, one: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "the character set {charset} means {one} on one shard and {other} on another; write COLLATE and \
+         a collation right behind it";
+
     /// The table's shard would have to read the rows of others.
     SelectFromOthers = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "CREATE TABLE ... SELECT from tables on other shards is not supported with foreign keys or with \

@@ -2,6 +2,7 @@
 
 pub(crate) mod account;
 mod alter;
+mod collations;
 mod counter;
 mod create;
 mod define;

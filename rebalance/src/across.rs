@@ -178,6 +178,10 @@ impl Trial {
             let with_it = Draft::alone(columns.iter().copied().chain([item]));
             match self.read_back(&with_it).await? {
                 Ok(_) => columns.extend(item.is_column().then_some(item)),
+                // Only the trial's table lacks it.
+                Err((code, _)) if shard::LACKS_PRIMARY_KEY.contains(&code) => {
+                    columns.extend(item.is_column().then_some(item))
+                }
                 // It uses a column that is named already.
                 Err((code, _)) if LACKS_COLUMN.contains(&code) && !out.is_empty() => {}
                 Err((_, why)) => out.push(format!("{} ({why})", item.text)),

@@ -43,7 +43,7 @@ pub(crate) async fn copy(
                 .or_insert_with(|| replace(table, &rows));
             batch.add(rows.columns(), rows.row())?;
             sent += 1;
-            if batch.is_full() {
+            if batch.may_be_full() && batch.is_full_for(writers.on(shard).await?).await? {
                 let conn = writers.on(shard).await?;
                 note(batch.finish(conn).await?);
                 batch.send(conn).await?;

@@ -144,8 +144,9 @@ async fn values(
 ) -> Result<Vec<String>, ShardError> {
     let [probe, table] = [PROBE, &name.table].map(|t| quote_qualified(&name.database, t));
     let column = quote_name(column);
-    let create =
-        format!("CREATE TEMPORARY TABLE {probe} SELECT 0 AS n, {column} AS v FROM {table} LIMIT 0");
+    // Servers may insist on a primary key.
+    let select = format!("SELECT 0 AS n, {column} AS v FROM {table} LIMIT 0");
+    let create = format!("CREATE TEMPORARY TABLE {probe} (PRIMARY KEY (n)) {select}");
     conn.run(&create).await?;
     let rows = doubts.iter().map(|(at, value)| format!("({at}, {value})"));
     let rows = Vec::from_iter(rows).join(", ");

@@ -49,12 +49,13 @@ impl Manager {
         })
     }
 
+    /// Names are CHAR in the server's tables: under PAD_CHAR_TO_FULL_LENGTH they come with spaces behind.
     async fn column(&mut self, sql: &str) -> Result<Vec<String>, ShardError> {
         let answer = self.conn.run(sql).await?;
         let rows = answer.text_rows().map_err(|e| self.conn.broken(e))?;
         Ok(rows
             .into_iter()
-            .filter_map(|r| r.into_iter().next())
+            .filter_map(|r| Some(r.first()?.trim_end_matches(' ').to_string()))
             .collect())
     }
 

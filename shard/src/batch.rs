@@ -18,6 +18,12 @@ const PARAMS_MAX: usize = 16_384;
 const CONDITIONS_MAX: usize = 256;
 /// Bytes of one INSERT, well below max_allowed_packet's default of 16 MiB.
 const INSERT_BYTES_MAX: usize = 1 << 20;
+/// A batch is full at one such part of max_allowed_packet: the rest is room for its last row.
+const PACKET_PARTS: usize = 4;
+/// What a server takes whatever its max_allowed_packet is: the default of net_buffer_length.
+const PACKET_BYTES_MIN: usize = 16 << 10;
+/// What a request has for a value besides its bytes: type, length and the bit for NULL.
+const PARAM_BYTES: usize = 6;
 
 /// Rows of one statement, put together from those that another server sent by the binary protocol.
 pub struct Batch {
@@ -32,6 +38,8 @@ pub struct Batch {
     rows_max: usize,
     params: ParamList,
     bytes: usize,
+    /// The server's max_allowed_packet; small batches do not ask for it.
+    packet_bytes_max: Option<usize>,
     /// The statement for a full batch, prepared once.
     full: Option<u32>,
     /// An INSERT is on its way.
@@ -56,6 +64,7 @@ impl Batch {
             rows_max: (PARAMS_MAX / width.max(1)).max(1),
             params: ParamList::default(),
             bytes: 0,
+            packet_bytes_max: None,
             full: None,
             is_sent: false,
         }
@@ -68,9 +77,20 @@ impl Batch {
         self
     }
 
-    /// True if it should be sent before another row comes.
-    pub fn is_full(&self) -> bool {
-        self.rows >= self.rows_max || self.bytes >= INSERT_BYTES_MAX
+    /// True if [`Batch::is_full_for`] is to be asked before another row comes.
+    pub fn may_be_full(&self) -> bool {
+        // Of the statement's text and of its execution, neither is longer than this.
+        let of_row = self.width * PARAM_BYTES + self.row.as_ref().map_or(0, String::len);
+        let request = self.head.len() + self.tail.len() + self.rows * of_row + self.bytes;
+        let room = self.packet_bytes_max.unwrap_or(PACKET_BYTES_MIN) / PACKET_PARTS;
+        self.rows >= self.rows_max || self.bytes >= INSERT_BYTES_MAX || request >= room
+    }
+
+    /// True if it should be sent over this connection before another row comes. The first time, no answer
+    /// may be due there.
+    pub async fn is_full_for(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
+        self.packet_bytes_max = Some(conn.packet_bytes_max().await?);
+        Ok(self.may_be_full())
     }
 
     /// Adds a row as the other server sent it.

@@ -93,6 +93,8 @@ pub struct ServerConn {
     objects_made: u64,
     /// Statements so far whose effect a server may keep to itself.
     pub(crate) may_be_untold: u64,
+    /// Its max_allowed_packet, once that was asked; it stays as it was at the login.
+    pub(crate) packet_bytes_max: Option<usize>,
     /// When it was last given back.
     pub idle_since: Instant,
     /// What was left over came behind answers of prefixes: nobody has seen it.
@@ -205,6 +207,7 @@ impl ServerConn {
             names_all_changes: l.names_all_changes,
             objects_made: 0,
             may_be_untold: 0,
+            packet_bytes_max: None,
             idle_since: Instant::now(),
             carry_is_news: false,
             timeouts: Timeouts::default(),

@@ -49,5 +49,6 @@ pub use timeouts::Timeouts;
 pub use verbs::disk::DiskSpace;
 pub use verbs::kept::BranchName;
 pub use verbs::kill::kill_query;
+pub use verbs::temporary_tables::LACKS_PRIMARY_KEY;
 pub use verbs::transaction::{Begin, NextTransaction};
 pub use verbs::warnings::Condition;

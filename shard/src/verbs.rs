@@ -25,7 +25,7 @@ pub mod session;
 mod sizes;
 pub mod status;
 mod table_locks;
-mod temporary_tables;
+pub(crate) mod temporary_tables;
 pub mod transaction;
 mod variables;
 pub mod warnings;

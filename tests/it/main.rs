@@ -78,6 +78,7 @@ mod rights;
 mod roles;
 mod schemas;
 mod seeing;
+mod server_options;
 mod server_state;
 mod session_state;
 mod sessions;

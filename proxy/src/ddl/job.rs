@@ -60,6 +60,10 @@ impl Change<'_> {
         objects: Vec<TableName>,
         shards: &[ShardId],
     ) -> Result<Running, Stop> {
+        // A database gets the default of one shard instead.
+        if objects.iter().any(|o| !o.table.is_empty()) {
+            Box::pin(self.check_charsets(statement, shards)).await?;
+        }
         let turn = self.take_turn(&objects, shards.first()).await?;
         let catalog = self.worker.catalog();
         let same = catalog.jobs.values().find_map(|j| match &j.kind {

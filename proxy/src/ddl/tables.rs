@@ -222,6 +222,7 @@ impl Change<'_> {
             return Err(e);
         }
         self.run_job(&mut job, &sql).await?;
+        self.share_default(&mut job, name, default_shard).await?;
         self.finish_job(&job, effect).await
     }
 
@@ -286,7 +287,16 @@ impl Change<'_> {
             .or(self.client.database.name())
             .ok_or_else(ClientError::no_database)?;
         let sql = String::from_utf8_lossy(run.text).into_owned();
-        let step = steps::of_database(&self.worker.catalog(), database, sql);
-        self.step(step, Effect::Nothing).await
+        let (catalog, database) = (self.worker.catalog(), database.to_string());
+        let step = steps::of_database(&catalog, &database, sql);
+        let mut job = self
+            .start_job(&step.sql, step.objects, &step.shards)
+            .await?;
+        self.run_job(&mut job, &step.sql).await?;
+        if let Some(known) = catalog.databases.get(&database) {
+            self.share_default(&mut job, &database, known.default_shard)
+                .await?;
+        }
+        self.finish_job(&job, Effect::Nothing).await
     }
 }

@@ -1,7 +1,8 @@
-//! What the weights of a collation say about values of different lengths.
+//! Default collations, and what the weights of a collation say about values of different lengths.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use sql::ident::{quote_name, quote_string};
 use std::rc::Rc;
 
 /// How the weights of a collation go on behind their last character.
@@ -14,6 +15,53 @@ pub enum Pad {
 }
 
 impl ServerConn {
+    /// The collation that new tables of a database get; `None` if there is no such database.
+    pub async fn database_collation(&mut self, name: &str) -> Result<Option<String>, ShardError> {
+        let sql = format!(
+            "SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {} LIMIT 1",
+            quote_string(name, false)
+        );
+        self.own_cell(&sql).await
+    }
+
+    /// Gives a database this default, unless it has it or is not there.
+    pub async fn put_database_collation(
+        &mut self,
+        name: &str,
+        collation: &str,
+    ) -> Result<(), ShardError> {
+        if self
+            .database_collation(name)
+            .await?
+            .is_none_or(|own| own == collation)
+        {
+            return Ok(());
+        }
+        let (name, collation) = (quote_name(name), quote_name(collation));
+        self.run_own(&format!("ALTER DATABASE {name} COLLATE {collation}"))
+            .await
+            .map(drop)
+    }
+
+    /// The collation that a character set means where it is named alone; `None` for an unknown one.
+    pub async fn collation_of(&mut self, charset: &str) -> Result<Option<String>, ShardError> {
+        if !charset.chars().all(|c| c.is_ascii_alphanumeric()) {
+            return Ok(None);
+        }
+        // CONVERT does not follow MySQL's default_collation_for_utf8mb4, as definitions do.
+        let sql = format!("SELECT CAST(COLLATION(_{charset}'') AS BINARY) LIMIT 1");
+        match self.own_cell(&sql).await {
+            Err(ShardError::Server { .. }) => Ok(None),
+            answer => answer,
+        }
+    }
+
+    async fn own_cell(&mut self, sql: &str) -> Result<Option<String>, ShardError> {
+        let rows = self.run_own(sql).await?.text_rows();
+        let rows = rows.map_err(|e| self.broken(e))?;
+        Ok(rows.into_iter().flatten().next())
+    }
+
     /// How the weights of a collation go on; `None` if they do not give its order.
     pub async fn pad_of(&mut self, collation: &str) -> Result<Option<Pad>, ShardError> {
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';

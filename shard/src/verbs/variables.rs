@@ -27,6 +27,18 @@ impl ServerConn {
         Ok(names.filter(|n| !n.starts_with("shardwright_")).collect())
     }
 
+    /// The longest request that the server takes here. It is asked once, ahead of what is planned.
+    pub async fn packet_bytes_max(&mut self) -> Result<usize, ShardError> {
+        if let Some(known) = self.packet_bytes_max {
+            return Ok(known);
+        }
+        // As bytes, whatever character set results are in.
+        let sql = "SELECT CAST(@@max_allowed_packet AS BINARY) LIMIT 1";
+        let said = self.run_alone(sql).await?.number();
+        let said = said.ok_or_else(|| self.broken("max_allowed_packet is no number"))?;
+        Ok(*self.packet_bytes_max.insert(said as usize))
+    }
+
     /// What sessions begin with; `name` is a word.
     pub async fn global_variable(&mut self, name: &str) -> Result<String, ShardError> {
         self.cell_of(&format!("SELECT @@global.{name} LIMIT 1"), 0)

@@ -112,7 +112,9 @@ impl<'r> Copying<'r> {
                 None => return Ok(Progress::Done),
                 Some(FetchStep::Keys(source, link)) => {
                     let keys = reduce::keys((sources.worker, client), scratch, source, link);
-                    self.schedule.note_keys(link, keys.await?.as_ref());
+                    let keys = keys.await?;
+                    let packet = scratch.conn()?.packet_bytes_max().await?;
+                    self.schedule.note_keys(link, keys.as_ref(), packet);
                     continue;
                 }
                 Some(FetchStep::Estimate(read)) => (read, true),

@@ -311,7 +311,7 @@ async fn rows(
         if let Err(e) = batch.add(stream.columns(), row) {
             return Err(sources.server_conn(shard)?.broken(e).into());
         }
-        if batch.is_full() {
+        if batch.may_be_full() && batch.is_full_for(scratch.conn()?).await? {
             sources.check_interruption()?;
             batch.send(scratch.conn()?).await?;
         }

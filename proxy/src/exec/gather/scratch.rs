@@ -33,10 +33,11 @@ pub(in crate::exec) fn copying_settings(mut settings: Settings) -> Settings {
 }
 
 /// Modes that decide what expressions give.
-const VALUE_MODES: [&str; 3] = [
+const VALUE_MODES: [&str; 4] = [
     "NO_UNSIGNED_SUBTRACTION",
     "PAD_CHAR_TO_FULL_LENGTH",
     "TIME_ROUND_FRACTIONAL",
+    "TIME_TRUNCATE_FRACTIONAL",
 ];
 
 pub(in crate::exec) fn copying(worker: &Worker) -> Rc<Settings> {
@@ -201,8 +202,7 @@ impl Scratch {
         definition: &str,
     ) -> Result<(), ShardError> {
         let conn = self.conn()?;
-        conn.create_temporary_table(&name.quoted(), definition)
-            .await?;
+        conn.define_for_copies(&name.quoted(), definition).await?;
         self.note(name, columns.to_vec(), Vec::new());
         Ok(())
     }
@@ -233,7 +233,8 @@ impl Scratch {
             }
             _ => (shadow.create, Vec::new()),
         };
-        self.conn()?.run(&create).await?;
+        let name = table.name.quoted();
+        self.conn()?.create_for_copies(&name, &create).await?;
         self.note(&table.name, shadow.columns, order);
         Ok(())
     }
@@ -329,7 +330,8 @@ impl Scratch {
         let query = once.as_deref().unwrap_or(query.as_bytes());
         let copying = copying(worker);
         let mut settings = (*client.settings.all).clone();
-        let mode = settings.get("sql_mode").unwrap_or_default();
+        let of_servers = worker.shared.default_sql_mode();
+        let mode = settings.get("sql_mode").unwrap_or(&of_servers);
         let kept = VALUE_MODES.iter().filter(|m| mode.contains(**m));
         let kept: Vec<_> = kept.copied().collect();
         settings.set("sql_mode", &format!("'{}'", kept.join(",")));

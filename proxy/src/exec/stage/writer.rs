@@ -134,7 +134,12 @@ impl<'s> Writer<'s> {
         };
         let batch = &mut self.lanes[at].batches[kind];
         put(batch);
-        match batch.is_full() {
+        if !batch.may_be_full() {
+            return Ok(());
+        }
+        self.settle(at).await?;
+        let conn = self.sources.conn(shard).await?;
+        match self.lanes[at].batches[kind].is_full_for(conn).await? {
             true => self.send(at, kind).await,
             false => Ok(()),
         }

@@ -204,8 +204,9 @@ impl<'r> Schedule<'r> {
         }
     }
 
-    /// The answer to [`FetchStep::Keys`]; `None` if they are too many.
-    pub fn note_keys(&mut self, asked: &Link, keys: Option<&KeySet>) {
+    /// The answer to [`FetchStep::Keys`]; `None` if they are too many. No read grows by them beyond half of
+    /// the servers' max_allowed_packet.
+    pub fn note_keys(&mut self, asked: &Link, keys: Option<&KeySet>, packet_bytes_max: usize) {
         for p in &mut self.pending {
             for link in p.open.extract_if(.., |link| {
                 link.from == asked.from && link.is_scalar == asked.is_scalar
@@ -217,7 +218,7 @@ impl<'r> Schedule<'r> {
                     read.shards.clear();
                     continue;
                 };
-                let room = KEY_SET_BYTES_MAX / read.copied.fetches.len();
+                let room = KEY_SET_BYTES_MAX.min(packet_bytes_max / 2) / read.copied.fetches.len();
                 if read.bytes() + condition.text.len() > room {
                     continue;
                 }
