@@ -100,8 +100,8 @@ area! {
         "a write to a reference table runs on every shard and must do the same everywhere: no RAND, \
          UUID, LIMIT, RETURNING, join or subquery";
 
-    /// Rows that others commit meanwhile could be changed on some shards only, and the statement cannot run on a
-    /// copy: the table has no primary key, or it goes through a view.
+    /// Rows that others commit meanwhile could be changed on some shards only, and the statement cannot
+    /// run on a copy: the table has no primary key, or it goes through a view.
     ReferenceSearched { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "under READ COMMITTED the shards could find different rows of {table}, which must be the same on \
          all; name one row by a unique key, or change them under REPEATABLE READ";

@@ -5,10 +5,15 @@
 //! read differently from MySQL is listed in [`Doubt`]; a statement with a doubt may be sent whole to
 //! a place that holds all its tables, but nothing is concluded from its conditions.
 
+mod change;
+
+pub use change::verb_at;
+
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
+use change::{joining_commas, parser_order, target_stars};
 use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
@@ -106,25 +111,6 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     })
 }
 
-/// The places of the tokens: the parser wants the RETURNING of a DELETE in front of ORDER BY and LIMIT.
-fn parser_order(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = usize> {
-    let is_clause = |i: usize, word: &[u8]| {
-        is_word(text, tokens, i, word) && tokens[i - 1].kind != TokenKind::Op(Op::Dot)
-    };
-    let moved = || {
-        let order =
-            top_level(tokens).find(|i| is_clause(*i, b"ORDER") || is_clause(*i, b"LIMIT"))?;
-        let returning = top_level(tokens).find(|i| *i > order && is_clause(*i, b"RETURNING"))?;
-        let end =
-            (returning..tokens.len()).find(|i| tokens[*i].kind == TokenKind::Op(Op::Semicolon));
-        Some((order, returning, end.unwrap_or(tokens.len())))
-    };
-    let moved = is_word(text, tokens, 0, b"DELETE").then(moved).flatten();
-    let (order, returning, end) = moved.unwrap_or_default();
-    let tail = (returning..end).chain(order..returning);
-    (0..order).chain(tail).chain(end..tokens.len())
-}
-
 /// Words behind SELECT that say how a server is to work, not what the rows are.
 const SELECT_MODIFIERS: [&str; 8] = [
     "HIGH_PRIORITY",
@@ -184,62 +170,6 @@ fn is_remainder(text: &[u8], tokens: &[Token], at: usize) -> bool {
         }
     }
     true
-}
-
-/// Commas between the tables of `UPDATE a, b SET`, which the parser knows as joins only; none beside a RIGHT
-/// JOIN, which binds closer than a comma.
-fn joining_commas(text: &[u8], tokens: &[Token]) -> Vec<usize> {
-    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
-    let verb = verb_at(text, tokens);
-    let Some(set) = top_level(tokens)
-        .find(|i| is(*i, b"SET"))
-        .filter(|_| is(verb, b"UPDATE"))
-    else {
-        return Vec::new();
-    };
-    if (verb..set).any(|i| is(i, b"RIGHT")) {
-        return Vec::new();
-    }
-    let comma = |i: &usize| *i > verb && tokens[*i].kind == TokenKind::Op(Op::Comma);
-    top_level(tokens)
-        .take_while(|i| *i < set)
-        .filter(comma)
-        .collect()
-}
-
-/// `.*` behind the targets of `DELETE a.* FROM` and `DELETE FROM a.* USING`.
-fn target_stars(text: &[u8], tokens: &[Token]) -> Vec<usize> {
-    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
-    let first = |w: &[u8]| top_level(tokens).find(|i| is(*i, w));
-    let verb = verb_at(text, tokens);
-    let Some(from) = first(b"FROM").filter(|_| is(verb, b"DELETE")) else {
-        return Vec::new();
-    };
-    let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
-    let condition = first(b"WHERE").unwrap_or(tokens.len());
-    let end = first(b"USING").filter(|u| *u < condition && is_targets_end(tokens, *u));
-    let dots = (verb..end.unwrap_or(from)).filter(|i| op(*i, Op::Dot) && op(i + 1, Op::Star));
-    dots.flat_map(|i| [i, i + 1]).collect()
-}
-
-/// False for the USING of a join, which has columns in parentheses.
-fn is_targets_end(tokens: &[Token], using: usize) -> bool {
-    tokens
-        .get(using + 1)
-        .is_none_or(|t| t.kind != TokenKind::Op(Op::LParen))
-}
-
-/// Where the verb of an UPDATE or DELETE stands: behind its WITH, if it has one. 0 for other statements.
-pub fn verb_at(text: &[u8], tokens: &[Token]) -> usize {
-    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
-    if !is(0, b"WITH") {
-        return 0;
-    }
-    let closing = top_level(tokens).filter(|i| tokens[*i].kind == TokenKind::Op(Op::RParen));
-    let mut behind = closing.map(|i| i + 1);
-    behind
-        .find(|i| is(*i, b"UPDATE") || is(*i, b"DELETE"))
-        .unwrap_or(0)
 }
 
 /// Tokens outside of parentheses.

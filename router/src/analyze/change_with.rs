@@ -1,5 +1,5 @@
-//! UPDATE and DELETE with WITH in front. The parser makes a query of them; here the change is the first block,
-//! as without WITH, and a query without rows holds the names.
+//! UPDATE and DELETE with WITH in front. The parser makes a query of them; here the change is the first
+//! block, as without WITH, and a query without rows holds the names.
 
 use super::block::{Body, Cte, Place};
 use super::build::Builder;
