@@ -19,6 +19,12 @@ area! {
         "this statement needs rows of several shards together ({why}), and they cannot be copied to one \
          of them: {block}; give the sharding key as a constant, or read the parts one after the other";
 
+    /// Each shard has all rows of a reference table, and a lock on one of them alone would not keep out who
+    /// locks them on another. Unless each shard can run the whole statement, it needs copies for that.
+    ReferenceLock { table: String, block: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "FOR UPDATE has to lock reference rows of {table} on every shard, and this statement cannot: \
+         {block}; lock them with a SELECT of their own, or take a shared lock";
+
     /// Groups, an order or a join of it span shards. It is computed from copies, for reads.
     WholeView { view: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "the view {view} needs rows of several shards together; read it with a SELECT";

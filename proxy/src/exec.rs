@@ -18,6 +18,7 @@ mod insert;
 mod isolation;
 pub(crate) mod kill;
 pub(crate) mod leased;
+mod lock_everywhere;
 pub(crate) mod lock_tables;
 pub(crate) mod merge;
 pub(crate) mod moving;

@@ -234,6 +234,15 @@ fn shows_spread(catalog: &Catalog, view: &Table) -> bool {
     })
 }
 
+/// True for a reference table, and for a view that shows one, itself or by others.
+pub(crate) fn shows_reference(catalog: &Catalog, table: &Table) -> bool {
+    table.placement == Placement::Reference
+        || named_in(catalog, table).is_some_and(|(names, _)| {
+            let mut others = names.tables.iter().filter(|t| t.id != table.id);
+            others.any(|t| shows_reference(catalog, t))
+        })
+}
+
 /// True if a view divides, itself or by others: its columns have more digits than they show.
 pub(crate) fn divides(catalog: &Catalog, view: &Table) -> bool {
     let query = view.definition.view.as_deref().unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Workers that take jobs with LIMIT and SKIP LOCKED get and lock the rows that they would on one server.
 
-use crate::cluster::{database, shared};
+use crate::cluster::{database, error_of, shared};
 use crate::locked_rows::{Site, locked, session, sites};
 use crate::objects::run;
 use mysql_async::Conn;
@@ -50,6 +50,45 @@ pub async fn workers_lock_their_rows([ours, theirs]: &[Site; 2]) {
             let expected = turns(theirs, level, sql).await;
             let got = turns(ours, level, sql).await;
             assert_eq!(got, expected, "{level}: {sql}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn workers_that_join_lock_the_jobs_that_they_get() {
+    let sites = sites().await;
+    crate::locked_joins::cross(&sites).await;
+    workers_join_their_jobs(&sites).await;
+    let all = "SELECT t.id FROM t JOIN u ON u.id = t.v ORDER BY u.done, t.id LIMIT 1 FOR UPDATE SKIP LOCKED";
+    assert_eq!(error_of(&mut sites[0].session().await, all).await.0, 1235);
+}
+
+/// After [`crate::locked_joins::cross`].
+pub async fn workers_join_their_jobs([ours, theirs]: &[Site; 2]) {
+    let of = ["", "OF j"][usize::from(ours.is_mysql)];
+    for (rest, of) in [
+        ("JOIN u ON u.id = j.v ORDER BY j.id LIMIT 1", ""),
+        ("JOIN u ON u.id = j.v ORDER BY j.id DESC LIMIT 3", of),
+        ("JOIN u ON u.id = j.v LIMIT 1", of),
+        (
+            "JOIN u ON u.id = j.v WHERE j.done * ? = ? ORDER BY j.id LIMIT ?",
+            of,
+        ),
+        ("JOIN u ON u.id = j.id ORDER BY j.id LIMIT 2", of),
+        ("LEFT JOIN u ON u.id = j.v ORDER BY j.id LIMIT 2", ""),
+        (
+            "JOIN u ON u.id = j.v WHERE u.done = 0 ORDER BY j.id LIMIT 1",
+            "",
+        ),
+    ] {
+        let sql = format!("SELECT j.id FROM t j {rest} FOR UPDATE {of} SKIP LOCKED");
+        let nested_loop = sql.replace("j JOIN", "j STRAIGHT_JOIN");
+        let nested_loop = nested_loop.replace("t j", "t j FORCE INDEX (PRIMARY)");
+        // Whether a server lets go of a job without a partner depends on its plan.
+        let levels = ["REPEATABLE READ", "READ COMMITTED"];
+        for level in &levels[..if rest.contains("u.done") { 1 } else { 2 }] {
+            let expected = turns(theirs, level, &nested_loop).await;
+            assert_eq!(turns(ours, level, &sql).await, expected, "{level}: {sql}");
         }
     }
 }

@@ -112,6 +112,49 @@ pub async fn without_limit(both: &mut [Probe; 2]) {
     .await;
 }
 
+/// After [`cross`].
+pub async fn by_other_clauses(both: &mut [Probe; 2]) {
+    for probe in &*both {
+        let view = "CREATE VIEW open_t AS SELECT id, v FROM t WHERE done = 0";
+        run(&mut probe.site.session().await, &[view]).await;
+    }
+    let join = "SELECT t.id FROM {t} {,} {u} ON u.id = t.v";
+    let mut forms = Vec::from_iter(
+        [
+            "SELECT x.id FROM open_t x {,} {u} ON u.id = x.v WHERE x.id = 30 AND u.id = 1980 FOR UPDATE",
+            "SELECT u.id FROM open_t x {,} {u} ON u.id = x.v WHERE x.id = 30 AND u.id = 1980 \
+             LOCK IN SHARE MODE",
+            "SELECT u.id FROM (SELECT * FROM t WHERE id = 30 LOCK IN SHARE MODE) d JOIN u ON u.id = d.v",
+            "SELECT id FROM u WHERE id IN (SELECT v FROM t WHERE id = 30 LOCK IN SHARE MODE) FOR UPDATE",
+        ]
+        .map(String::from),
+    );
+    forms.push(format!(
+        "{join} WHERE t.id IN (30, 40) ORDER BY 1 FOR UPDATE SKIP LOCKED"
+    ));
+    if both[0].site.is_mysql {
+        forms.extend([
+            format!("{join} WHERE t.id IN (30, 40) ORDER BY 1 FOR UPDATE OF t"),
+            format!("{join} WHERE t.id IN (30, 40) ORDER BY 1 FOR SHARE OF `u` NOWAIT"),
+            format!("{join} ORDER BY t.id LIMIT 3 FOR UPDATE OF t, u"),
+            format!("{join} ORDER BY t.id LIMIT 3 FOR UPDATE OF u"),
+        ]);
+    }
+    for form in forms {
+        assert_same_rows(both, &LEVELS, &form).await;
+    }
+    // Exclusive locks, where the query of an INSERT has shared ones by itself.
+    for probe in &*both {
+        let (mut c, mut other) = probe.site.pair().await;
+        let insert = "INSERT INTO u SELECT 1, v, 0 FROM t WHERE id = 30 FOR UPDATE";
+        run(&mut c, &["BEGIN", insert]).await;
+        let shared = ["LOCK IN SHARE MODE", "FOR SHARE"][usize::from(probe.site.is_mysql)];
+        let free = format!("SELECT id FROM t WHERE id IN (30, 40) {shared} SKIP LOCKED");
+        assert_eq!(other.query::<u32, _>(free).await.unwrap(), [40]);
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
+
 #[tokio::test]
 async fn a_join_locks_the_rows_of_a_nested_loop() {
     let sites = sites().await;
@@ -119,6 +162,7 @@ async fn a_join_locks_the_rows_of_a_nested_loop() {
     let mut both = Probe::of_both(&sites).await;
     with_limit(&mut both).await;
     without_limit(&mut both).await;
+    by_other_clauses(&mut both).await;
 }
 
 #[tokio::test]

@@ -44,6 +44,7 @@ mod joining;
 mod key_values;
 mod killed_copies;
 mod locked_joins;
+mod locked_references;
 mod locked_rows;
 mod locks;
 mod logins;

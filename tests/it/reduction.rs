@@ -235,7 +235,9 @@ async fn a_join_locks_its_rows_and_no_others() {
         c.query_drop("ROLLBACK").await.unwrap();
     }
     let skips = format!("{JOIN} 'm7' FOR UPDATE SKIP LOCKED");
-    assert_eq!(error_of(&mut c, &skips).await.0, 1235);
+    c.query_drop("BEGIN").await.unwrap();
+    assert!(!c.query::<Row, _>(&skips).await.unwrap().is_empty());
+    assert!(other.query::<Row, _>(&skips).await.unwrap().is_empty());
 }
 
 #[tokio::test]

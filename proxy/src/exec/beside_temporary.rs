@@ -12,7 +12,7 @@ use errors::ReadError;
 use router::Refusal;
 use router::names::named;
 use router::plan::TemporaryPlan;
-use router::plan::gather::gather_of;
+use router::plan::gather::{check_unlocked, gather_of};
 use router::traits::is_word;
 use shard::{ServerConn, ShardError, TextRow};
 use sql::splice::Splices;
@@ -222,6 +222,7 @@ async fn on_connection(s: &mut Session, home: ShardId, query: &[u8], run: Run<'_
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
+    check_unlocked(query, &lexed)?;
     let gather = gather_of(ctx, query, &lexed)?;
     let mut route = gather.route(&run.route_context(s))?;
     route.scratch = home;

@@ -115,7 +115,8 @@ pub(super) async fn lock_first_rows(
     run: Run<'_>,
 ) -> Result<Option<Vec<(ShardId, String)>>, Stop> {
     let first = route.first_locked.as_ref();
-    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && !route.keys.is_empty()) else {
+    let has_order = !route.keys.is_empty() || run.plan.traits.skips_locked;
+    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && has_order) else {
         return Ok(None);
     };
     // Which of the rows that tie come first, a server with all of them says.

@@ -73,7 +73,7 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
 
 /// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's
 /// connections.
-async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), Stop> {
+pub(super) async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), Stop> {
     let request = leased::request(s, run);
     let traits = run.plan.traits;
     leased::acquire_all(s, shards, traits).await?;

@@ -3,7 +3,10 @@
 
 use super::merge::Merged;
 use super::write::Write;
-use super::{Run, any_shard, gather, leased, merge, partial, scatter, snapshot, stage, write};
+use super::{
+    Run, any_shard, gather, leased, lock_everywhere, merge, partial, scatter, snapshot, stage,
+    write,
+};
 use crate::session::{Done, Outcome, Session};
 use errors::AvailabilityError;
 use router::{Forward, Operator};
@@ -76,6 +79,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
             let write = Write::same(&shards, leased::request(s, run), true, f.traits);
             Ok(write::run(s, write, run.more).await?.0)
         }
+        Operator::LockEverywhere(shards) => lock_everywhere::run(s, &shards, run).await,
         Operator::One(shard) => leased::run(s, shard, f.pin, run).await,
         Operator::Any => {
             let shard = any_shard(&s.branches, run.catalog, s.client.info.id);

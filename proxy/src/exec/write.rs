@@ -14,6 +14,7 @@ use router::Traits;
 use shard::ShardError;
 use shard::conn::ServerAnswer;
 use smallvec::SmallVec;
+use std::ops::Range;
 use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
 
@@ -181,21 +182,22 @@ pub(super) async fn carry_out(s: &mut Session, mut write: Write) -> Result<Carri
     Ok(carried)
 }
 
-/// Sends each shard its part, up to one that does not prepare it: how many went out, and that error.
+/// Sends these parts, up to one that its shard does not prepare: where those that went out end, and that
+/// error.
 async fn send(
     s: &mut Session,
-    write: &Write,
-    own: bool,
+    (write, own): (&Write, bool),
+    parts: Range<usize>,
 ) -> Result<(usize, Option<ErrPacket>), Stop> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let sending = async {
         // All before one is sent: what cannot be changed on one shard must not have begun on another.
-        for (shard, _) in &write.parts {
+        for (shard, _) in write.parts.iter().filter(|_| parts.start == 0) {
             let variables = write.traits.reads_user_variables;
             let acquired = branches.acquire(worker, client, *shard, variables);
             acquired.await?;
         }
-        for (n, (shard, request)) in write.parts.iter().enumerate() {
+        for (n, (shard, request)) in parts.clone().zip(&write.parts[parts.clone()]) {
             let conn = branches.held(*shard)?.conn()?;
             if write.traits.last_insert_id {
                 conn.plan_last_insert_id(client.last.insert_id);
@@ -212,16 +214,21 @@ async fn send(
             conn.expect_code(write.traits.stored_code);
             conn.flush().await?;
         }
-        Ok((write.parts.len(), None))
+        Ok((parts.end, None))
     };
     unless_ended(worker, &s.io, &client.info, sending).await?
 }
 
-async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Stop> {
-    let (sent, mut failed) = send(s, write, own).await?;
-    let sent = &write.parts[..sent];
-    let watch = s.watch_lock_waits();
-    let (mut answers, mut first_row) = (Vec::<ServerAnswer>::new(), None);
+/// Runs the next parts at once, up to `end`, and adds their answers. Gives the error that counts.
+async fn at_once(
+    s: &mut Session,
+    (write, own): (&Write, bool),
+    end: usize,
+    answers: &mut Vec<ServerAnswer>,
+) -> Result<Option<ErrPacket>, Stop> {
+    let (sent, mut failed) = send(s, (write, own), answers.len()..end).await?;
+    let sent = &write.parts[answers.len()..sent];
+    let (watch, mut first_row) = (s.watch_lock_waits(), None);
     for (shard, _) in sent {
         let branch = s.branches.held(*shard)?;
         let login = branch.lease.login();
@@ -259,6 +266,17 @@ async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Sto
         s.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
     }
+    Ok(failed)
+}
+
+async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Stop> {
+    let (all, mut answers) = (write.parts.len(), Vec::new());
+    // Sessions queue for a reference row on the first shard, and hold nothing elsewhere meanwhile.
+    let ahead = if write.replicated { all.min(1) } else { all };
+    let mut failed = at_once(s, (write, own), ahead, &mut answers).await?;
+    if failed.is_none() && ahead < all {
+        failed = at_once(s, (write, own), all, &mut answers).await?;
+    }
     let warnings = warnings(s, write, &answers).await?;
     let counts = answers.iter().filter_map(|a| a.ok.as_ref());
     let mut counts = counts.map(|ok| ok.affected_rows);
@@ -267,7 +285,7 @@ async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Sto
         failed = Some(err_packet(&WriteError::ReferenceApart.into()));
     }
     if let Some(err) = failed {
-        let sent: Vec<_> = sent.iter().map(|(shard, _)| *shard).collect();
+        let sent: Vec<_> = write.shards().take(answers.len()).collect();
         return Err(undo(s, own, &sent, err).await);
     }
     Ok(Carried {

@@ -54,7 +54,7 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     };
     let parts = match &routed {
         Some(Operator::One(shard)) => return leased::run(s, *shard, None, run).await,
-        Some(Operator::Any) => {
+        Some(Operator::Any | Operator::LockEverywhere(_)) => {
             let any = any_shard(&s.branches, run.catalog, s.client.info.id);
             return leased::run(s, any, None, run).await;
         }
@@ -95,7 +95,7 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
         }]
     };
     match operator {
-        Operator::One(_) | Operator::Any => Vec::new(),
+        Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => Vec::new(),
         Operator::Scatter(shards) | Operator::Write(shards) | Operator::Replicate(shards) => {
             same(shards, text, all)
         }

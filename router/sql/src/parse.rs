@@ -5,6 +5,8 @@
 //! read differently from MySQL is listed in [`Doubt`]; a statement with a doubt may be sent whole to
 //! a place that holds all its tables, but nothing is concluded from its conditions.
 
+mod share;
+
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
@@ -70,7 +72,7 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
     for i in parser_order(text, tokens) {
         let t = &tokens[i];
-        if is_modifier(text, tokens, i) || stars.contains(&i) {
+        if is_modifier(text, tokens, i) || stars.contains(&i) || share::fills(text, tokens, i) {
             continue;
         }
         if commas.contains(&i) {
@@ -350,6 +352,9 @@ fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     let is_op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
         return None;
+    }
+    if share::begins(text, tokens, at) {
+        return Some(Pt::make_keyword("FOR"));
     }
     let is_query = || (0..at).any(|i| is_word(text, tokens, i, b"SELECT"));
     if (is(b"UNIQUE") || is(b"DISTINCTROW")) && is_query() {

@@ -152,6 +152,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Scatter(shards) => ("scatter", &shards[..]),
             Operator::Write(shards) => ("write", &shards[..]),
             Operator::Replicate(shards) => ("replicate", &shards[..]),
+            Operator::LockEverywhere(shards) => ("lock on every shard", &shards[..]),
             Operator::Merge(route) if route.fold.is_some() => ("fold", &route.shards[..]),
             Operator::Merge(route) => ("merge", &route.shards[..]),
             Operator::Partial(route) => ("aggregates", &route.shards[..]),
@@ -188,7 +189,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
                 let names: Vec<_> = names.collect();
                 put(out, "effect", format!("{what} {}", names.join(", ")));
             }
-            Operator::One(_) | Operator::Any => {}
+            Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => {}
         }
     }
     remarks(f, cx, operator.is_ok(), out);
@@ -287,6 +288,10 @@ fn copies(route: &GatherRoute, catalog: &Catalog, out: &mut Lines) {
                 "copies",
                 format!("{} from {from}: {what}", copied.table.name),
             );
+        }
+        if !copied.also_locked_on.is_empty() && !copied.fetches.is_empty() {
+            let others = names(catalog, &copied.also_locked_on);
+            put(out, "locks", format!("these rows on {others} too"));
         }
     }
 }

@@ -46,7 +46,7 @@ pub enum Target {
     Fixed(ShardId),
     /// Any shard answers the same.
     Any,
-    /// Every shard, with the same effect (writes to reference tables).
+    /// Every shard, with the same effect (writes to reference tables, and exclusive locks on them).
     Everywhere,
     /// These shards, each with its own answer (maintenance of a table).
     Each(Shards),
@@ -142,6 +142,8 @@ pub enum Operator {
     Write(Shards),
     /// Every shard does the same; the effects are counted once.
     Replicate(Shards),
+    /// Every shard locks the same rows, and the first one answers.
+    LockEverywhere(Shards),
     /// Several shards sort and group their rows, and the streams are merged.
     Merge(Box<MergeRoute>),
     /// Several shards send aggregates of their rows to one, where the statement is finished.
@@ -226,11 +228,7 @@ impl Forward {
         match &self.target {
             Target::Fixed(s) => Ok(Operator::One(*s)),
             Target::Any => Ok(Operator::Any),
-            Target::Everywhere => {
-                check_write(self.traits, cx.session)?;
-                let shards = cx.catalog.shards.keys().copied().collect();
-                Ok(Operator::Replicate(shards))
-            }
+            Target::Everywhere => self.everywhere(cx),
             Target::Each(shards) => Ok(match shards.as_slice() {
                 [one] => Operator::One(*one),
                 _ => Operator::Scatter(shards.clone()),
@@ -280,6 +278,16 @@ impl Forward {
         }
     }
 
+    fn everywhere(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        check_write(self.traits, cx.session)?;
+        let shards = cx.catalog.shards.keys().copied().collect();
+        match self.access {
+            Access::LockingRead if cx.session.cursor => Err(ReadError::Cursor.into()),
+            Access::LockingRead => Ok(Operator::LockEverywhere(shards)),
+            _ => Ok(Operator::Replicate(shards)),
+        }
+    }
+
     /// True if one shard that is enough for it gets its text, and the proxy has nothing to do for it.
     pub fn is_sent_unchanged(&self) -> bool {
         let t = self.traits;
@@ -301,6 +309,12 @@ impl Forward {
         let together = self.together.as_ref()?;
         let merge = together.merge.as_ref().and_then(|m| m.route(cx, shards));
         let partial = || together.partial.as_ref()?.route(cx, shards);
+        // Each shard would lock LIMIT rows, which other sessions would skip.
+        if merge.as_ref().is_some_and(|m| m.first_locked.is_none())
+            && let Some(route) = together.gather.as_ref().ok().and_then(|g| g.claiming(cx))
+        {
+            return Some(Operator::Gather(Box::new(route)));
+        }
         match merge {
             Some(route) => Some(Operator::Merge(Box::new(route))),
             None => partial().map(|route| Operator::Partial(Box::new(route))),
@@ -356,6 +370,7 @@ impl Forward {
         match (self.route(cx).map(Operator::unresolved), &self.target) {
             (Ok(Operator::One(s)), _) => Some(s),
             (Ok(Operator::Scatter(list) | Operator::Write(list)), _) => list.first().copied(),
+            (Ok(Operator::LockEverywhere(list)), _) => list.first().copied(),
             (Ok(Operator::Gather(route)), _) => Some(route.scratch),
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
             (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
@@ -366,7 +381,10 @@ impl Forward {
                 let s = tables.first()?.table.sharding()?;
                 s.shards().first().copied()
             }),
-            (Err(_), _) => None,
+            (Err(_), _) => {
+                let gather = self.together.as_ref()?.gather.as_ref().ok();
+                gather.filter(|g| g.skips_to_limit)?.scratch(cx)
+            }
         }
     }
 

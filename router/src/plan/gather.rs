@@ -4,6 +4,7 @@ pub mod as_bytes;
 pub mod estimate;
 pub mod fetch;
 pub mod first_locked;
+pub mod free_rows;
 pub mod key_set;
 pub mod leading;
 mod locking;
@@ -24,6 +25,7 @@ use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
 use crate::names::named;
+use crate::plan::lock_clause::TableLock;
 use crate::plan::{Keyed, PlanContext, Read};
 use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
@@ -56,6 +58,8 @@ pub struct Gather {
     pub searches: Searches,
     /// The table by whose rows a join with LIMIT is sorted.
     pub(super) leading: Option<Leading>,
+    /// A SELECT has both LIMIT and SKIP LOCKED: other sessions would skip all further rows that are copied.
+    pub(super) skips_to_limit: bool,
 }
 
 /// A table to be copied.
@@ -70,7 +74,9 @@ pub struct GatherTable {
     /// Which rows the statement may need; `None` for all.
     uses: Option<Uses>,
     /// The statement's locking clause, if it is for this table.
-    lock: Option<TokenRange>,
+    lock: Option<TableLock>,
+    /// Its rows get exclusive locks, by that clause or for a change.
+    is_exclusive: bool,
     /// The PARTITION clauses of its uses, which are all the same.
     partitions: Vec<TokenRange>,
     /// It is a view: its definition tells no columns.
@@ -185,6 +191,16 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
     };
     let why = "its rows go to a new table".to_string();
     read.copies(Vec::new(), None, why)
+}
+
+/// Refuses a locking query that fills a temporary table: [`gather_of`] copies whole tables, without locks.
+pub fn check_unlocked(text: &[u8], lexed: &Lexed) -> Result<(), Refusal> {
+    if !Traits::of(text, &lexed.tokens).locking {
+        return Ok(());
+    }
+    let why = "its rows go to a temporary table".to_string();
+    let block = "it locks rows".to_string();
+    Err(ReadError::CannotGather { why, block }.into())
 }
 
 impl Read<'_> {
@@ -317,6 +333,7 @@ impl Read<'_> {
             place: None,
             searches,
             leading: None,
+            skips_to_limit: false,
         };
         let understood = analysis.filter(|a| a.is_understood);
         if let Err(block) = self.select_partitions(&mut gather, understood) {
@@ -393,6 +410,7 @@ impl Read<'_> {
             partitions: Vec::new(),
             uses,
             lock: None,
+            is_exclusive: false,
             rows: match &t.placement {
                 Placement::Single(s) | Placement::View(s) => Rows::Fixed(*s),
                 Placement::Reference => Rows::Anywhere,

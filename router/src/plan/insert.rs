@@ -116,7 +116,7 @@ fn single(
                 return read.staged_insert(insert, table);
             }
             Placement::Single(s) | Placement::View(s) if s == shard => {}
-            Placement::Reference => {}
+            Placement::Reference if read.locked_reference(None).is_none() => {}
             _ => {
                 return read.staged_insert(insert, table);
             }

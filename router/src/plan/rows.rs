@@ -105,6 +105,7 @@ impl Read<'_> {
         plan: Plan,
         analysis: Option<&Analysis<'_>>,
     ) -> Result<Plan, Refusal> {
+        let plan = self.with_reference_locks(statement, plan, analysis)?;
         let plan = match self.asks_schema(statement) {
             true => self.with_schema(plan, analysis)?,
             false => plan,
@@ -149,7 +150,7 @@ impl Read<'_> {
         shard.ok_or_else(no_shards)
     }
 
-    /// Where reference tables are read. Locks exclude each other only if all are taken on the same copy.
+    /// Where reference tables are read. Locks are taken where writers take theirs first.
     fn any_copy(self) -> Target {
         let keeper = self.ctx.catalog.lock_keeper();
         keeper
@@ -387,7 +388,8 @@ impl Read<'_> {
             Common::Nothing => true,
             Common::Apart(..) | Common::Sharded(_) => false,
         };
-        let may_be_copied = self.traits.named_locks && !self.names.tables.is_empty();
+        let may_be_copied = self.traits.named_locks && !self.names.tables.is_empty()
+            || self.locked_reference(None).is_some();
         self.asks_schema(statement) || parseable(statement) && (!by_names || may_be_copied)
     }
 

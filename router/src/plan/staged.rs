@@ -86,9 +86,13 @@ impl Staged {
         self.targets.iter().any(|t| t.name == *table)
     }
 
+    fn changes_rows_of(&self, table: &TableName) -> bool {
+        self.changes(table) && self.effect == StagedEffect::Changed
+    }
+
     /// The clause that the rows of a table are copied with: it locks them as a server does on its way.
     pub fn lock_of(&self, table: &TableName) -> &'static [u8] {
-        match self.changes(table) && self.effect == StagedEffect::Changed {
+        match self.changes_rows_of(table) {
             true => b"FOR UPDATE",
             false => b"LOCK IN SHARE MODE",
         }
@@ -151,7 +155,9 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
         planned: Result<Plan, Refusal>,
     ) -> Result<Plan, Refusal> {
-        let moves = analysis.is_some_and(|a| updates_key(a) || changes_reference(a));
+        let locks_elsewhere = |a| !writes_reference(a) && self.locked_reference(Some(a)).is_some();
+        let moves =
+            analysis.is_some_and(|a| updates_key(a) || changes_reference(a) || locks_elsewhere(a));
         let (forward, keyed, why) = match planned {
             Ok(Plan::Forward(f)) => {
                 let (keyed, alone) = match &f.target {
@@ -167,7 +173,7 @@ impl Read<'_> {
                     return Ok(Plan::Forward(f));
                 }
                 let why = match (&f.target, moves) {
-                    (_, true) => "it may change rows on other shards too".to_string(),
+                    (_, true) => "it may change or lock rows on other shards too".to_string(),
                     (
                         Target::Keyed {
                             obstacle: Some(why),
@@ -447,6 +453,11 @@ impl Read<'_> {
         changed
             .filter(|t| staged.changes(&t.name))
             .for_each(|t| t.keep_all());
+        let is_changed = |table: &TableName| staged.changes_rows_of(table);
+        if let Err(block) = self.lock_copied_for_write(&mut gather, analysis, is_changed) {
+            let (why, block) = (gather.why, block.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
         Ok(Together {
             gather: Ok(gather),
             merge: None,

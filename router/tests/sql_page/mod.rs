@@ -24,7 +24,13 @@ const SECTIONS: [(&str, &[&str], &str); 9] = [
     ),
     (
         "Pushed down to several shards",
-        &["scatter", "write", "replicate", "insert"],
+        &[
+            "scatter",
+            "write",
+            "replicate",
+            "insert",
+            "lock on every shard",
+        ],
         "Each shard does its part. There is no limit of size, and writes stay on all shards or on none.",
     ),
     (

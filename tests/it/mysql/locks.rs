@@ -6,7 +6,7 @@ use crate::configured::{Configured, Server};
 use crate::locked_rows::{self, Probe, Site};
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
-use crate::{job_queue, locked_joins};
+use crate::{job_queue, locked_joins, locked_references};
 
 #[tokio::test]
 async fn mysql_shards_lock_the_rows_of_one_server() {
@@ -42,4 +42,11 @@ async fn mysql_shards_lock_the_rows_of_one_server() {
     locked_joins::cross(&sites).await;
     locked_joins::with_limit(&mut both).await;
     locked_joins::without_limit(&mut both).await;
+    locked_joins::by_other_clauses(&mut both).await;
+    job_queue::workers_join_their_jobs(&sites).await;
+    for site in &sites {
+        locked_references::fill(site).await;
+    }
+    locked_references::exclude_each_other(&sites).await;
+    locked_references::rows_with_shared_locks_are_skipped(&sites).await;
 }

@@ -3,6 +3,7 @@
 use super::fill::{Budget, from_shards, lock_of, shown, stand_ins};
 use super::objection::is_about_values;
 use super::reduce;
+use super::reference_locks;
 use super::scratch::Scratch;
 use super::select::Selected;
 use super::source::Sources;
@@ -13,6 +14,7 @@ use catalog::{Catalog, ShardId, TableName};
 use router::plan::gather::GatherRoute;
 use router::plan::gather::estimate::Locks;
 use router::plan::gather::first_locked::FirstRowsRead;
+use router::plan::gather::free_rows::FreeRows;
 use router::plan::gather::schedule::{FetchStep, Schedule, TableRead};
 use router::plan::staged::{Staged, TargetShadow};
 use schema::indexes::indexes;
@@ -172,6 +174,15 @@ impl<'r> Copying<'r> {
             true => sources.compute_conditions(),
             false => sources.compute(table.has_computed_columns),
         }
+        let ((catalog, _, bound), time) = (self.statement, self.time.filter(|_| needs_session));
+        let locks = !is_estimate && !lock.is_empty();
+        let claimed = match FreeRows::of(read, catalog).filter(|_| locks) {
+            Some(free) => {
+                Some(reference_locks::claim(sources, (read, free), &known, (time, bound)).await?)
+            }
+            None => None,
+        };
+        let read = claimed.as_ref().unwrap_or(read);
         let (columns, order) = scratch.columns_of(&table.name);
         // EXPLAIN has the clause too: a row that it reads without would fix the transaction's snapshot.
         let with_lock = |select: Vec<u8>| [&select[..], b" ", lock].concat();
@@ -184,17 +195,20 @@ impl<'r> Copying<'r> {
             own: &own,
             params: read.params(),
             order: &order,
-            time: self.time.filter(|_| needs_session),
+            time,
             of_view: table.is_view,
         };
-        let bound = self.statement.2;
         if is_estimate {
             let estimate = reduce::estimate(sources, (query, bound)).await?;
             self.schedule.note_estimate(estimate);
             return Ok(0);
         }
         let batch = Batch::new(&table.name, columns);
-        from_shards(sources, scratch, batch, (query, bound), budget).await
+        let warnings = from_shards(sources, scratch, batch, (query, bound), budget).await?;
+        if locks && claimed.is_none() {
+            reference_locks::repeat(sources, &read.copied.also_locked_on, (&query, bound)).await?;
+        }
+        Ok(warnings)
     }
 }
 

@@ -114,7 +114,10 @@ pub(super) async fn stand_ins(
 
 /// How a server locks the rows of a table: as the query says, or on its way to a change.
 pub(super) fn lock_of<'c>(copied: &'c Copied, staged: Option<&Staged>) -> &'c [u8] {
-    staged.map_or(&copied.lock[..], |s| s.lock_of(&copied.table.name))
+    match staged {
+        Some(staged) if copied.lock.is_empty() => staged.lock_of(&copied.table.name),
+        _ => &copied.lock,
+    }
 }
 
 fn no_stand_in(name: &TableName, why: String) -> Stop {

@@ -2,7 +2,7 @@
 //!
 //! A statement that locks does so without locks first. It then locks as many leading rows as that has taken,
 //! and their partners: what a server locks that walks the table in this order. The trial is a guess; only
-//! the locked rows count.
+//! the locked rows count. With SKIP LOCKED there is no trial: only a lock shows whether a row is free.
 
 use super::copying::Locking;
 use super::fill::Filled;
@@ -25,12 +25,17 @@ const GROWTH: u64 = 8;
 const PASSES_MAX: u32 = 3;
 /// Another table is read first if it has no more than so many rows for each that is wanted.
 const FEW_FOR_EACH: u64 = 16;
+/// With SKIP LOCKED a pass takes one more row at least for so many that have given nothing.
+const IN_VAIN_FOR_EACH: u64 = 4;
+/// Passes with SKIP LOCKED before all rows are copied; the last has passed about 10,000 rows.
+const SKIPPING_PASSES_MAX: u32 = 40;
 
 /// What a pass has shown.
 enum Shown {
     /// Its copies give the answer, which takes so many leading rows.
     Enough(Filled, u64),
-    TooFew,
+    /// They give so many rows of the answer.
+    TooFew(u64),
     /// First rows are of no use: there are warnings, errors or too many partners.
     Useless,
     NotTried,
@@ -43,6 +48,9 @@ pub(super) async fn copy(
     (route, locking): (&GatherRoute, Locking<'_>),
     run: Run<'_>,
 ) -> Result<Option<Filled>, Stop> {
+    if route.tables.iter().any(|t| t.skips_locked()) {
+        return skipping(s, scratch, (route, locking), run).await;
+    }
     // Other connections would wait for the session's own locks on tables, where rows need none.
     if locking.locks == Locks::Nothing || s.branches.locked().next().is_some() {
         return Ok(match search(s, scratch, (route, locking), run).await? {
@@ -60,13 +68,37 @@ pub(super) async fn copy(
         part.rows = match shown {
             Shown::Enough(_, rows) => rows,
             Shown::NotTried => wanted * GROWTH.pow(attempt),
-            Shown::TooFew | Shown::Useless => break,
+            Shown::TooFew(_) | Shown::Useless => break,
         };
         match shown_by(s, scratch, (route, locking), part, run).await? {
             Shown::Enough(filled, _) => return Ok(Some(filled)),
-            Shown::TooFew => {}
+            Shown::TooFew(_) => {}
             Shown::Useless | Shown::NotTried => break,
         }
+    }
+    Ok(None)
+}
+
+/// Each pass adds as many free leading rows as the answer lacks: other sessions would skip any further one.
+async fn skipping(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    (route, locking): (&GatherRoute, Locking<'_>),
+    run: Run<'_>,
+) -> Result<Option<Filled>, Stop> {
+    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    let mut part = LeadingRows {
+        rows: wanted,
+        yields_to: FEW_FOR_EACH * wanted,
+    };
+    for _ in 0..SKIPPING_PASSES_MAX {
+        let found = match shown_by(s, scratch, (route, locking), part, run).await? {
+            Shown::Enough(filled, _) => return Ok(Some(filled)),
+            Shown::TooFew(found) => found,
+            Shown::Useless | Shown::NotTried => break,
+        };
+        let in_vain = part.rows.saturating_sub(found);
+        part.rows += wanted.saturating_sub(found).max(in_vain / IN_VAIN_FOR_EACH);
     }
     Ok(None)
 }
@@ -84,7 +116,7 @@ async fn search(
     let mut part = LeadingRows { rows, yields_to };
     for _ in 1..PASSES_MAX {
         match shown_by(s, scratch, (route, locking), part, run).await? {
-            Shown::TooFew => part.rows *= GROWTH,
+            Shown::TooFew(_) => part.rows *= GROWTH,
             shown => return Ok((shown, part)),
         }
         part.yields_to = part.yields_to.max(part.rows);
@@ -159,6 +191,6 @@ async fn check(
     Ok(match last.and_then(|key| places.get(key)) {
         Some(place) => Shown::Enough(filled, *place),
         None if are_all => Shown::Enough(filled, rows),
-        None => Shown::TooFew,
+        None => Shown::TooFew(answer.iter().filter(|key| places.contains_key(key)).count() as u64),
     })
 }

@@ -7,6 +7,7 @@ use shard::{RowStream, ServerConn};
 use wire::command::execute::ParamList;
 
 /// What shards are asked for a table that is there.
+#[derive(Clone, Copy)]
 pub(in crate::exec) struct Selected<'q> {
     pub shards: &'q [ShardId],
     pub select: &'q [u8],
@@ -21,7 +22,20 @@ pub(in crate::exec) struct Selected<'q> {
     pub of_view: bool,
 }
 
-impl Selected<'_> {
+impl<'q> Selected<'q> {
+    /// A SELECT of a table, for a shard that the caller chooses.
+    pub(super) fn plain(select: &'q [u8], params: &'q [u16]) -> Self {
+        Self {
+            shards: &[],
+            select,
+            own: &[],
+            params,
+            order: &[],
+            time: None,
+            of_view: false,
+        }
+    }
+
     /// Sends its SELECT, or another text with the same tables and parameters.
     pub(super) async fn start(
         &self,

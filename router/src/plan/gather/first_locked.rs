@@ -44,7 +44,8 @@ impl TableRead<'_> {
         Some(FirstRowsRead {
             text,
             params: self.params().to_vec(),
-            may_tie: is_sorted && !fetch.is_total,
+            // Which rows are free differs from one moment to the next anyway.
+            may_tie: is_sorted && !fetch.is_total && !self.copied.skips_locked(),
             literals,
         })
     }

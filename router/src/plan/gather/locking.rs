@@ -1,17 +1,19 @@
-//! Locking reads on copies: the rows are locked on their shards while they are read, by the statement's own
-//! clauses. As on one server, each is for the tables in the FROM of its own SELECT, and not for those of
-//! subqueries, derived tables or other parts of a UNION.
+//! Locks of statements on copies: the rows are locked on their shards while they are read, by the statement's
+//! own clauses.
 
-use super::Gather;
+use super::{Gather, Rows};
 use crate::analyze::Analysis;
-use crate::analyze::block::BlockId;
 use crate::plan::Read;
-use crate::plan::rows::locking_clause;
-use crate::traits::is_word;
-use sql::splice::excerpt;
-use sql::{Op, TokenKind, TokenRange};
+use crate::plan::key_literals::KeyLiterals;
+use crate::plan::lock_clause::TableLock;
+use crate::views;
+use catalog::{Placement, Table, TableName};
 
 const UNCERTAIN: &str = "it locks rows, and it is not certain of which tables";
+// The one reads the newest rows, the other the transaction's snapshot.
+const MIXED: &str = "it reads one table with a lock, and without or with another one too";
+pub(super) const BEYOND_LIMIT: &str = "copies would lock rows that SKIP LOCKED leaves to others, since its \
+    LIMIT does not take the first rows of one table, by conditions that shards can be sent";
 
 impl Read<'_> {
     /// Gives the locking clauses to the tables that they are for; an error says why copies cannot do that.
@@ -20,80 +22,104 @@ impl Read<'_> {
         gather: &mut Gather,
         analysis: Option<&Analysis<'_>>,
     ) -> Result<(), &'static str> {
-        let a = analysis.filter(|a| a.is_understood && a.doubt.is_none());
-        let a = a.ok_or(UNCERTAIN)?;
-        let mut locks = vec![None; a.blocks.len()];
-        for clause in self.locking_clauses(a) {
-            if (clause.start..clause.end).any(|at| self.is_word_at(at, &["SKIP", "OF"])) {
-                return Err("copies would lock rows that SKIP LOCKED or OF leaves to others");
-            }
-            let block = self.locked_by(a, clause).ok_or(UNCERTAIN)?;
-            if locks[block].replace(clause).is_some() {
-                return Err(UNCERTAIN);
-            }
-        }
-        if self.names.tables.iter().any(|t| t.is_view()) {
-            return Err("it locks rows and reads a view");
-        }
-        let words = |at| excerpt(self.text, self.tokens, at).to_ascii_uppercase();
+        let a = analysis.filter(|a| a.doubt.is_none()).ok_or(UNCERTAIN)?;
+        let locks = self.locks_of_instances(a).ok_or(UNCERTAIN)?;
+        let words = |lock: TableLock| lock.words(self.text, self.tokens).to_ascii_uppercase();
+        let behind_views = self.behind_computed_views();
         for copied in &mut gather.tables {
-            let uses = a.instances.iter();
-            let uses = uses.filter(|i| i.table().is_some_and(|t| t.name == copied.name));
-            let mut clauses = uses.map(|i| locks[i.block]);
-            copied.lock = clauses.next().flatten();
-            if clauses.any(|other| other.map(words) != copied.lock.map(words)) {
-                // The one reads the newest rows, the other the transaction's snapshot.
-                return Err("it reads one table with a lock, and without or with another one too");
+            let mut uses = locks_of(a, &locks, &copied.name);
+            uses.extend(behind_views.contains(&copied.name).then_some(None));
+            let first = uses.first().copied().flatten();
+            if uses
+                .iter()
+                .any(|other| other.map(words) != first.map(words))
+            {
+                return Err(MIXED);
+            }
+            (copied.lock, copied.is_exclusive) = (first, first.is_some_and(|l| l.is_exclusive));
+        }
+        let is_limited = |i: usize| {
+            let query = a.blocks[a.instances[i].block].query;
+            query.is_some_and(|q| a.queries[q].limit.is_some())
+        };
+        let mut skipping = (0..locks.len()).filter(|i| locks[*i].is_some_and(|l| l.skips));
+        gather.skips_to_limit = skipping.any(is_limited);
+        self.check_locked(gather)
+    }
+
+    /// The same for a write, which reads all with shared locks at least, and its targets with exclusive ones.
+    pub(in crate::plan) fn lock_copied_for_write(
+        self,
+        gather: &mut Gather,
+        analysis: Option<&Analysis<'_>>,
+        is_changed: impl Fn(&TableName) -> bool,
+    ) -> Result<(), &'static str> {
+        let mut clauses = self.lock_clauses().into_iter().map(|c| c.lock);
+        let any = clauses.find(|lock| lock.is_exclusive);
+        let locks = analysis.and_then(|a| Some((a, self.locks_of_instances(a)?)));
+        for copied in &mut gather.tables {
+            let uses = locks
+                .as_ref()
+                .map(|(a, all)| locks_of(a, all, &copied.name));
+            let lock = match uses.as_deref() {
+                Some([Some(only)]) if !only.skips => Some(*only),
+                Some(all) => {
+                    let exclusive = all.iter().flatten().find(|lock| lock.is_exclusive);
+                    exclusive.map(|lock| lock.waiting())
+                }
+                None => any.map(TableLock::waiting),
+            };
+            copied.lock = lock.filter(|lock| lock.is_exclusive);
+            copied.is_exclusive = copied.lock.is_some() || is_changed(&copied.name);
+        }
+        self.check_locked(gather)
+    }
+
+    /// The tables that views are computed from, without locks.
+    fn behind_computed_views(self) -> Vec<TableName> {
+        let (catalog, mut needed) = (self.ctx.catalog, Vec::new());
+        for view in &self.names.tables {
+            if views::is_of_several(catalog, view) {
+                views::needed(catalog, view, &mut needed);
+            }
+        }
+        needed.iter().map(|n| n.table.name.clone()).collect()
+    }
+
+    fn check_locked(self, gather: &Gather) -> Result<(), &'static str> {
+        let catalog = self.ctx.catalog;
+        let has_key =
+            |t: &Table| KeyLiterals::of_primary_key(&t.name.table, &t.definition).is_some();
+        for copied in &gather.tables {
+            let (Some(lock), Some(table)) = (copied.lock, catalog.tables.get(&copied.name)) else {
+                continue;
+            };
+            if matches!(copied.rows, Rows::Computed(..)) {
+                return Err("it locks rows of a view that is computed from whole tables");
+            }
+            if !lock.is_exclusive || catalog.shards.len() < 2 {
+                continue;
+            }
+            if table.placement != Placement::Reference && views::shows_reference(catalog, table) {
+                return Err("a view joins the rows of a reference table with others");
+            }
+            if table.placement == Placement::Reference && lock.skips && !has_key(table) {
+                return Err(
+                    "SKIP LOCKED needs a primary key of integers, decimals, dates or texts there",
+                );
             }
         }
         Ok(())
     }
+}
 
-    fn is_word_at(self, at: u32, words: &[&str]) -> bool {
-        let token = self.tokens.get(at as usize);
-        token.is_some_and(|t| words.iter().any(|w| is_word(self.text, *t, w.as_bytes())))
-    }
-
-    fn is_op_at(self, at: u32, op: Op) -> bool {
-        let token = self.tokens.get(at as usize);
-        token.is_some_and(|t| t.kind == TokenKind::Op(op))
-    }
-
-    /// Those that end a query in parentheses, and the one at the statement's end.
-    fn locking_clauses(self, a: &Analysis<'_>) -> Vec<TokenRange> {
-        let end = a.tokens.len() as u32;
-        let begins = |at: &u32| {
-            self.is_word_at(*at, &["FOR", "LOCK"])
-                && self.is_word_at(at + 1, &["UPDATE", "SHARE", "IN"])
-        };
-        let inner = (0..end).filter(begins).map(|start| {
-            let closed = (start..end).find(|at| self.is_op_at(*at, Op::RParen));
-            TokenRange::new(start, closed.unwrap_or(end))
-        });
-        let last = Some(locking_clause(self.text, self.tokens)).filter(|c| !c.is_empty());
-        inner.chain(last).collect()
-    }
-
-    /// The SELECT that a clause ends, if no other stands in the same parentheses: servers differ in what it
-    /// means behind a UNION.
-    fn locked_by(self, a: &Analysis<'_>, clause: TokenRange) -> Option<BlockId> {
-        let (mut depth, mut select) = (0u32, None);
-        for at in (0..clause.end).rev() {
-            if self.is_op_at(at, Op::RParen) {
-                depth += 1;
-            } else if self.is_op_at(at, Op::LParen) {
-                let Some(outer) = depth.checked_sub(1) else {
-                    break;
-                };
-                depth = outer;
-            } else if depth == 0 && self.is_word_at(at, &["UNION", "EXCEPT", "INTERSECT"]) {
-                return None;
-            } else if depth == 0 && self.is_word_at(at, &["SELECT"]) {
-                select = Some(at);
-            }
-        }
-        let select = select?;
-        let mut starts = a.blocks.iter().map(|b| b.tokens().map(|t| t.start));
-        starts.position(|start| start == Some(select))
-    }
+/// The locks of all uses of a table.
+fn locks_of(
+    a: &Analysis<'_>,
+    locks: &[Option<TableLock>],
+    table: &TableName,
+) -> Vec<Option<TableLock>> {
+    let all = a.instances.iter().zip(locks);
+    let uses = all.filter(|(i, _)| i.table().is_some_and(|t| t.name == *table));
+    uses.map(|(_, lock)| *lock).collect()
 }

@@ -4,7 +4,7 @@ use super::fetch::TableFetch;
 use super::leading::LeadingRoute;
 use super::schedule::TableRead;
 use super::searches::{self, Searches};
-use super::{Gather, GatherTable, Rows};
+use super::{Gather, GatherTable, Rows, locking};
 use crate::Refusal;
 use crate::analyze::link::Link;
 use crate::plan::forward::{RouteContext, Shards};
@@ -26,6 +26,8 @@ pub struct Copied {
     pub fetches: Vec<TableFetch>,
     /// The locking clause that they are read with; empty for none.
     pub lock: Vec<u8>,
+    /// The other shards, for exclusive locks on a reference table.
+    pub also_locked_on: Shards,
     /// The PARTITION clause that they are read with; empty for none.
     pub partitions: String,
     /// The fetches without conditions that need the session, if there are such.
@@ -42,6 +44,11 @@ impl Copied {
         format!("{table} {}", self.partitions)
             .trim_end()
             .to_string()
+    }
+
+    /// True if its rows are read with SKIP LOCKED.
+    pub fn skips_locked(&self) -> bool {
+        self.table.lock.is_some_and(|lock| lock.skips)
     }
 
     /// No conditions go ahead.
@@ -196,15 +203,42 @@ impl Gather {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         let searches = self.searches.clone();
+        let leading = self.leading.as_ref();
+        let leading = leading.and_then(|l| l.route(&tables, &cx.args));
+        let takes_first = |t: &Copied| t.fetches.iter().any(|f| f.first.is_some());
+        if self.skips_to_limit && leading.is_none() && !tables.iter().any(takes_first) {
+            let (why, block) = (self.why.clone(), locking::BEYOND_LIMIT.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
         Ok(GatherRoute {
-            leading: self
-                .leading
-                .as_ref()
-                .and_then(|l| l.route(&tables, &cx.args)),
+            leading,
             scratch,
             tables,
             searches,
         })
+    }
+
+    /// Where it would run, whatever its LIMIT turns out to be.
+    pub(in crate::plan) fn scratch(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
+        let any_limit = Self {
+            skips_to_limit: false,
+            ..self.clone()
+        };
+        any_limit.route(cx).ok().map(|route| route.scratch)
+    }
+
+    /// The route of a join with LIMIT and SKIP LOCKED, if it locks no more than the first rows of one table
+    /// and their partners.
+    pub(in crate::plan) fn claiming(&self, cx: &RouteContext<'_>) -> Option<GatherRoute> {
+        let is_it = self.skips_to_limit && self.tables.len() > 1 && !cx.session.cursor;
+        let route = is_it.then(|| self.route(cx).ok())??;
+        let is_narrow = |read: TableRead<'_>| {
+            let leading = route.leading.as_ref();
+            let leads = leading.is_some_and(|l| *l.table() == read.copied.table.name);
+            leads || read.fetch.first.is_some() || !read.fetch.links.is_empty()
+        };
+        let are_narrow = route.reads().all(is_narrow);
+        are_narrow.then_some(route)
     }
 }
 
@@ -221,11 +255,16 @@ impl GatherTable {
         let words = |at: Option<&TokenRange>| {
             at.map_or_else(Vec::new, |at| excerpt(args.text, args.tokens, *at).to_vec())
         };
+        let is_everywhere = self.is_exclusive && matches!(self.rows, Rows::Anywhere);
+        let others = cx.catalog.shards.keys().copied();
+        let others = others.filter(|s| is_everywhere && !shards.contains(s));
+        let lock = self.lock.map(|lock| lock.words(args.text, args.tokens));
         let mut copied = Copied {
+            also_locked_on: others.collect(),
             table: self.clone(),
             shards,
             fetches: fetches(true),
-            lock: words(self.lock.as_ref()),
+            lock: lock.unwrap_or_default(),
             partitions: String::from_utf8_lossy(&words(self.partitions.first())).into_owned(),
             quiet: None,
             is_held_back: false,

@@ -76,6 +76,10 @@ impl<'r> TableRead<'r> {
         order: &[usize],
         indexes: &[(String, String)],
     ) -> Vec<u8> {
+        self.select_by(columns, order, &self.index_hint(indexes))
+    }
+
+    pub(super) fn index_hint(&self, indexes: &[(String, String)]) -> String {
         let text = self.filter.as_ref().map_or(&[][..], |f| &f.text);
         let text = String::from_utf8_lossy(text).to_lowercase();
         let fitting = indexes
@@ -83,8 +87,8 @@ impl<'r> TableRead<'r> {
             .filter(|(_, c)| text.contains(&quote_name(c).to_lowercase()));
         let names = Vec::from_iter(fitting.map(|(name, _)| quote_name(name))).join(", ");
         match names.is_empty() {
-            true => self.select_by(columns, order, ""),
-            false => self.select_by(columns, order, &format!("FORCE INDEX ({names}) ")),
+            true => String::new(),
+            false => format!("FORCE INDEX ({names}) "),
         }
     }
 
@@ -105,11 +109,16 @@ impl<'r> TableRead<'r> {
     }
 
     fn select_by(&self, columns: &[String], order: &[usize], index: &str) -> Vec<u8> {
-        let (own, table) = (&self.copied.table, self.copied.on_shards());
+        let own = &self.copied.table;
         let columns = match own.has_computed_columns || self.copied.needs_session() {
             true => own.as_bytes.select_list("", columns),
             false => own.as_bytes.in_utc().select_list("", columns),
         };
+        self.select_list(&columns, order, index)
+    }
+
+    pub(super) fn select_list(&self, columns: &str, order: &[usize], index: &str) -> Vec<u8> {
+        let table = self.copied.on_shards();
         let mut out = format!("SELECT {columns} FROM {table} {index}").into_bytes();
         if let Some(filter) = &self.filter {
             out.extend_from_slice(b"WHERE ");
@@ -129,7 +138,7 @@ impl<'r> TableRead<'r> {
         self.filter.as_ref().map_or(&[], |f| &f.params)
     }
 
-    fn and(&mut self, condition: FilterText) {
+    pub(super) fn and(&mut self, condition: FilterText) {
         let both = self.filter.take().into_iter().chain([condition]);
         self.filter = FilterText::joined(both.collect(), " AND ");
     }
