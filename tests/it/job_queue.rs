@@ -150,9 +150,12 @@ pub async fn keys_of_texts_and_dates(site: &Site) {
 const TAKE: &str =
     "SELECT id FROM jobs WHERE state = 'new' ORDER BY id LIMIT 3 FOR UPDATE SKIP LOCKED";
 
-async fn take(c: &mut Conn) -> Vec<u32> {
+const TAKE_JOINED: &str = "SELECT j.id FROM jobs j JOIN queues q ON q.job = j.id \
+    WHERE j.state = 'new' ORDER BY j.id LIMIT 3 FOR UPDATE SKIP LOCKED";
+
+async fn take(c: &mut Conn, sql: &str) -> Vec<u32> {
     run(c, &["BEGIN"]).await;
-    c.query(TAKE).await.unwrap()
+    c.query(sql).await.unwrap()
 }
 
 async fn finish(c: &mut Conn, jobs: &[u32]) {
@@ -172,12 +175,17 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
     let (mut c, db) = database().await;
     let make =
         "CREATE TABLE jobs (id INT PRIMARY KEY, state CHAR(4), KEY (state)) SHARD BY HASH (id)";
-    run(&mut c, &[make]).await;
+    let queues = [
+        "CREATE TABLE queues (id INT PRIMARY KEY, job INT, UNIQUE (job, id)) SHARD BY HASH (id)",
+        "INSERT INTO queues SELECT seq + 7, seq FROM seq_0_to_1400",
+    ];
+    run(&mut c, &[make, queues[0], queues[1]]).await;
     let mut workers = Vec::new();
     for _ in 0..WORKERS {
         workers.push(session(shared().port, &db).await);
     }
-    for round in 0..10 {
+    for round in 0..14 {
+        let sql = if round < 10 { TAKE } else { TAKE_JOINED };
         // As many jobs as all workers take together: none may be locked in vain.
         let ids = Vec::from_iter((0..3 * WORKERS).map(|n| round * 100 + n));
         let rows = Vec::from_iter(ids.iter().map(|id| format!("({id}, 'new')"))).join(", ");
@@ -185,7 +193,7 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
         run(&mut c, &["BEGIN", "INSERT INTO jobs VALUES (9999, 'new')"]).await;
         let taking = workers
             .drain(..)
-            .map(|mut c| tokio::spawn(async { (take(&mut c).await, c) }));
+            .map(|mut c| tokio::spawn(async move { (take(&mut c, sql).await, c) }));
         let mut taken = Vec::new();
         for worker in Vec::from_iter(taking) {
             taken.push(worker.await.unwrap());

@@ -179,3 +179,41 @@ async fn sessions_queue_for_a_reference_row_without_deadlocks() {
     let counted = c.query_first("SELECT n FROM r WHERE id = 1").await;
     assert_eq!(counted.unwrap(), Some(71));
 }
+
+#[tokio::test]
+async fn a_refused_lock_ends_the_statement_and_a_deadlock_the_transaction() {
+    let [site, _] = sites().await;
+    fill(&site).await;
+    let (mut c, mut other) = site.pair().await;
+    for (id, lock) in [1, 5, 9, 13].into_iter().flat_map(|id| {
+        let from = ["r WHERE id = 1", "p JOIN r ON r.id = p.n WHERE p.id = 1"];
+        from.map(|from| (id, format!("SELECT r.n FROM {from} FOR UPDATE")))
+    }) {
+        let share =
+            format!("SELECT 1 FROM k JOIN r ON r.id = k.n WHERE k.id = {id} LOCK IN SHARE MODE");
+        run(&mut other, &["BEGIN", &share]).await;
+        run(&mut c, &["BEGIN", "UPDATE one SET n = 7 WHERE id = 1"]).await;
+        assert_eq!(error_of(&mut c, &format!("{lock} NOWAIT")).await.0, 1205);
+        let own = "SELECT n FROM one WHERE id = 1";
+        assert_eq!(c.query_first(own).await.unwrap(), Some(7), "{id}: {lock}");
+        // Each waits for the other.
+        let change = "UPDATE one SET n = 7 WHERE id = 1";
+        let both = tokio::join!(c.query_drop(&lock), other.query_drop(change));
+        let (loser, error) = match both {
+            (Err(e), Ok(())) => (&mut c, e),
+            (Ok(()), Err(e)) => (&mut other, e),
+            both => panic!("{id}: {lock}: {both:?}"),
+        };
+        assert!(
+            matches!(&error, mysql_async::Error::Server(e) if e.code == 1213),
+            "{error}"
+        );
+        assert_eq!(
+            loser.query_first(own).await.unwrap(),
+            Some(1),
+            "{id}: {lock}"
+        );
+        run(&mut c, &["ROLLBACK"]).await;
+        run(&mut other, &["ROLLBACK"]).await;
+    }
+}
