@@ -217,3 +217,21 @@ async fn a_refused_lock_ends_the_statement_and_a_deadlock_the_transaction() {
         run(&mut other, &["ROLLBACK"]).await;
     }
 }
+
+#[tokio::test]
+async fn a_change_that_fails_on_the_first_shard_leaves_the_copies_alike() {
+    let [site, _] = sites().await;
+    fill(&site).await;
+    let mut c = site.session().await;
+    let make = "CREATE TABLE m (id INT PRIMARY KEY) ENGINE = MyISAM COMMENT 'shard by reference'";
+    run(&mut c, &[make]).await;
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO m VALUES (1), (1)").await.0,
+        1062
+    );
+    // Each shard joins its own copy.
+    let joined = c
+        .query::<u32, _>("SELECT k.id FROM k JOIN m ON m.id = 1")
+        .await;
+    assert_eq!(joined.unwrap().len(), 4 * ROWS as usize);
+}

@@ -25,6 +25,9 @@ const STATEMENT_SAVEPOINT: &str = "__shardwright_statement";
 /// ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION.
 const READ_ONLY: u16 = 1792;
 
+/// Errors that are not about the statement: a lock wait, a deadlock, KILL, and max_statement_time.
+const CUT_SHORT: [u16; 4] = [1205, 1213, 1317, 1969];
+
 /// What a server counts as a duplicate among rows that it inserts (mysql_insert of MariaDB's
 /// sql_insert.cc).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -274,8 +277,10 @@ async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Sto
     // Sessions queue for a reference row on the first shard, and hold nothing elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };
     let mut failed = at_once(s, (write, own), ahead, &mut answers).await?;
-    if failed.is_none() && ahead < all {
-        failed = at_once(s, (write, own), all, &mut answers).await?;
+    // A table without transactions keeps what was changed in front of an error: every shard must come as far.
+    let is_cut_short = failed.as_ref().is_some_and(|e| CUT_SHORT.contains(&e.code));
+    if !is_cut_short && answers.len() == ahead && ahead < all {
+        failed = failed.or(at_once(s, (write, own), all, &mut answers).await?);
     }
     let warnings = warnings(s, write, &answers).await?;
     let counts = answers.iter().filter_map(|a| a.ok.as_ref());
