@@ -141,6 +141,7 @@ impl<'a> Run<'a> {
                 prepared: self.bound.is_some(),
                 locks_no_gaps: !isolation::locks_gaps(s),
                 explicit_ids: s.worker.shared.config.explicit_ids,
+                has_no_copies: false,
             },
         }
     }

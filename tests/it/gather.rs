@@ -379,6 +379,15 @@ async fn copies_stay_out_of_a_binary_log_of_statements() {
     let read = "SELECT COUNT(DISTINCT v, 1) FROM t";
     let (code, text) = error_of(&mut c, read).await;
     assert!(code == 1235 && text.contains("binlog_format"), "{text}");
+    // Copies would only lock less here.
+    let create = "CREATE TABLE u (id INT PRIMARY KEY) SHARD BY HASH (id)";
+    c.query_drop(create).await.unwrap();
+    c.query_drop("INSERT INTO u VALUES (3), (4), (5)")
+        .await
+        .unwrap();
+    let jobs =
+        "SELECT t.id FROM t JOIN u ON u.id = t.id ORDER BY t.id LIMIT 2 FOR UPDATE SKIP LOCKED";
+    assert_eq!(c.query::<u32, _>(jobs).await.unwrap(), [3, 4]);
     let (_, found) = crate::shardctl::at(cluster.admin, &["inspect"]);
     assert!(found.contains("copy rows between shards"), "{found}");
     // A change that rows may forbid is tried on copies elsewhere.

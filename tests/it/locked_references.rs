@@ -160,6 +160,7 @@ async fn sessions_queue_for_a_reference_row_without_deadlocks() {
         "SELECT n FROM r WHERE id = 1 FOR UPDATE",
         "UPDATE r SET n = n + 1 WHERE id = 1",
         "UPDATE r SET n = n + 1 WHERE id = 1",
+        "INSERT INTO r SELECT id, 0 FROM one WHERE id = 1 ON DUPLICATE KEY UPDATE r.n = r.n + 1",
     ] {
         let mut c = site.session().await;
         sessions.push(tokio::spawn(async move {
@@ -177,7 +178,7 @@ async fn sessions_queue_for_a_reference_row_without_deadlocks() {
     }
     let mut c = site.session().await;
     let counted = c.query_first("SELECT n FROM r WHERE id = 1").await;
-    assert_eq!(counted.unwrap(), Some(71));
+    assert_eq!(counted.unwrap(), Some(81));
 }
 
 #[tokio::test]
@@ -234,4 +235,9 @@ async fn a_change_that_fails_on_the_first_shard_leaves_the_copies_alike() {
         .query::<u32, _>("SELECT k.id FROM k JOIN m ON m.id = 1")
         .await;
     assert_eq!(joined.unwrap().len(), 4 * ROWS as usize);
+    let of_query = "INSERT INTO m SELECT 3 - id FROM one ORDER BY id";
+    assert_eq!(error_of(&mut c, of_query).await.0, 1062);
+    let on_each = "SELECT COUNT(*) FROM k JOIN m ON m.id = 2";
+    let counted: Option<u32> = c.query_first(on_each).await.unwrap();
+    assert_eq!(counted, Some(4 * ROWS));
 }

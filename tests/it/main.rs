@@ -71,6 +71,7 @@ mod protocol;
 mod random;
 mod readings;
 mod reduction;
+mod reference_order;
 mod references;
 mod reshard;
 mod resolve;

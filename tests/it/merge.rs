@@ -40,6 +40,25 @@ async fn what_one_server_refuses_is_not_merged() {
     pair.check(200);
 }
 
+/// As a text first, the plan would know that it cannot be merged.
+#[tokio::test]
+async fn added_columns_that_are_not_grouped_do_not_fail_a_prepared_statement() {
+    let (mut c, _db) = database().await;
+    fill(&mut c, 3).await;
+    c.query_drop("SET sql_mode = 'ONLY_FULL_GROUP_BY'")
+        .await
+        .unwrap();
+    for sql in [
+        "SELECT DISTINCT id FROM t ORDER BY v",
+        "SELECT COUNT(DISTINCT s) FROM t GROUP BY id ORDER BY v",
+        "SELECT COUNT(*) FROM t GROUP BY v ORDER BY s",
+        "SELECT SUM(id + 0e0) FROM t GROUP BY v ORDER BY s",
+    ] {
+        let rows: Result<Vec<mysql_async::Row>, _> = c.exec(sql, ()).await;
+        assert_eq!(rows.unwrap_or_else(|e| panic!("{sql}: {e}")).len(), 3);
+    }
+}
+
 #[tokio::test]
 async fn a_shard_that_prepares_no_more_statements_still_merges() {
     let cluster = Cluster::start("merge_unprepared", 2, &[]);

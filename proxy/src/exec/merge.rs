@@ -88,7 +88,11 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
             }
         }
     }
-    Ok(attempt(s, route, None, run).await?.0)
+    match attempt(s, route, None, run).await {
+        // Of a prepared statement a shard says so when it is sent, before there are answers to merge.
+        Err(Stop::Server(e)) if e.code == NOT_GROUPED => Ok(Merged::Unfit),
+        done => Ok(done?.0),
+    }
 }
 
 /// False if the session's numbers, texts or warnings are not written as the proxy writes them.

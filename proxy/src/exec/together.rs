@@ -7,8 +7,8 @@ use super::{
     Run, any_shard, gather, leased, lock_everywhere, merge, partial, scatter, snapshot, stage,
     write,
 };
-use crate::session::{Done, Outcome, Session};
-use errors::AvailabilityError;
+use crate::session::{Done, Outcome, Session, Stop};
+use errors::{AvailabilityError, Cause, ReadError};
 use router::{Forward, Operator};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -39,10 +39,32 @@ async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
     (done.await, worked)
 }
 
+/// A join on the key with SKIP LOCKED runs on copies only to lock less, and does without where the binary log
+/// forbids them. Nothing was read by then.
+fn merged_instead(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option<Operator> {
+    let Err(Stop::Error(error)) = done else {
+        return None;
+    };
+    if !matches!(error.cause(), Cause::Read(ReadError::GatherLogged { .. })) {
+        return None;
+    }
+    let mut cx = run.route_context(s);
+    cx.session.has_no_copies = true;
+    f.route(&cx)
+        .ok()
+        .filter(|o| matches!(o, Operator::Merge(_)))
+}
+
 async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
     match operator {
         Operator::Resolve(both) => Box::pin(of_several(s, f, both.1, run)).await,
-        Operator::Gather(route) => gather::run(s, &route, run).await,
+        Operator::Gather(route) => {
+            let done = gather::run(s, &route, run).await;
+            match merged_instead(s, f, &done, run) {
+                Some(merge) => Box::pin(of_several(s, f, merge, run)).await,
+                None => done,
+            }
+        }
         Operator::Stage(route) => stage::run(s, &route, run).await,
         Operator::Scatter(shards) => scatter::run(s, &shards, run).await,
         operator @ (Operator::Merge(_) | Operator::Partial(_)) => {

@@ -5,6 +5,7 @@ use super::request::Request;
 use super::{row_numbers, transaction};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
+use crate::session::transaction::Transaction;
 use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Outcome, Session, Stop, err_packet};
 use crate::worker::lock_waits;
@@ -26,7 +27,7 @@ const STATEMENT_SAVEPOINT: &str = "__shardwright_statement";
 const READ_ONLY: u16 = 1792;
 
 /// Errors that are not about the statement: a lock wait, a deadlock, KILL, and max_statement_time.
-const CUT_SHORT: [u16; 4] = [1205, 1213, 1317, 1969];
+pub(super) const CUT_SHORT: [u16; 4] = [1205, 1213, 1317, 1969];
 
 /// What a server counts as a duplicate among rows that it inserts (mysql_insert of MariaDB's
 /// sql_insert.cc).
@@ -280,7 +281,12 @@ async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Sto
     // A table without transactions keeps what was changed in front of an error: every shard must come as far.
     let is_cut_short = failed.as_ref().is_some_and(|e| CUT_SHORT.contains(&e.code));
     if !is_cut_short && answers.len() == ahead && ahead < all {
-        failed = failed.or(at_once(s, (write, own), all, &mut answers).await?);
+        let rest = at_once(s, (write, own), all, &mut answers).await;
+        if rest.is_err() && !own && s.branches.in_transaction() {
+            // The first shard has the change, and no answer due that would end its connection.
+            s.branches.transaction = Transaction::Aborted;
+        }
+        failed = failed.or(rest?);
     }
     let warnings = warnings(s, write, &answers).await?;
     let counts = answers.iter().filter_map(|a| a.ok.as_ref());

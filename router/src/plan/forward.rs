@@ -214,6 +214,8 @@ pub struct SessionFacts {
     pub locks_no_gaps: bool,
     /// A statement may give ids that no shard can tell to be unique.
     pub explicit_ids: bool,
+    /// A shard has refused the copies of this statement.
+    pub has_no_copies: bool,
 }
 
 impl Forward {

@@ -4,7 +4,7 @@ use crate::exec::bound::Bound;
 use crate::exec::gather::source::Sources;
 use crate::exec::row_numbers;
 use crate::exec::streams::ServerConns;
-use crate::exec::write::{Duplicates, add_info, one_row};
+use crate::exec::write::{CUT_SHORT, Duplicates, add_info, one_row};
 use crate::session::Stop;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
@@ -45,6 +45,8 @@ pub(super) struct Sum {
 struct Lane {
     shard: ShardId,
     batches: Vec<Batch>,
+    /// The error of its last batch, which the other shards get too before it counts.
+    failed: Option<Stop>,
 }
 
 /// How rows are written.
@@ -128,7 +130,11 @@ impl<'s> Writer<'s> {
             Some(at) => at,
             None => {
                 let batches = self.statements.iter().map(batch_of).collect();
-                self.lanes.push(Lane { shard, batches });
+                self.lanes.push(Lane {
+                    shard,
+                    batches,
+                    failed: None,
+                });
                 self.lanes.len() - 1
             }
         };
@@ -160,11 +166,24 @@ impl<'s> Writer<'s> {
         batch.send(conn).await?;
         // Triggers that could change a session are refused where rows come from copies.
         conn.expect_code(false);
+        if self.options.counted == Some(lane.shard) {
+            // Sessions queue for a reference row on the first shard, and hold nothing elsewhere meanwhile.
+            match self.settle(at).await {
+                // A table without transactions keeps the rows in front of it: every shard must come as far.
+                Err(Stop::Server(e)) if !CUT_SHORT.contains(&e.code) => {
+                    self.lanes[at].failed = Some(Stop::Server(e));
+                }
+                settled => settled?,
+            }
+        }
         Ok(())
     }
 
     /// Waits for what is on its way to a shard.
     async fn settle(&mut self, at: usize) -> Result<(), Stop> {
+        if let Some(stop) = self.lanes[at].failed.take() {
+            return Err(stop);
+        }
         let shard = self.lanes[at].shard;
         let counts = self.counts(shard);
         let catalog = self.worker().catalog();

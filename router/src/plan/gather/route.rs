@@ -230,7 +230,8 @@ impl Gather {
     /// The route of a join with LIMIT and SKIP LOCKED, if it locks no more than the first rows of one table
     /// and their partners.
     pub(in crate::plan) fn claiming(&self, cx: &RouteContext<'_>) -> Option<GatherRoute> {
-        let is_it = self.skips_to_limit && self.tables.len() > 1 && !cx.session.cursor;
+        let may_copy = !cx.session.cursor && !cx.session.has_no_copies;
+        let is_it = self.skips_to_limit && self.tables.len() > 1 && may_copy;
         let route = is_it.then(|| self.route(cx).ok())??;
         let is_narrow = |read: TableRead<'_>| {
             let leading = route.leading.as_ref();
