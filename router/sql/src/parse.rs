@@ -5,8 +5,12 @@
 //! read differently from MySQL is listed in [`Doubt`]; a statement with a doubt may be sent whole to
 //! a place that holds all its tables, but nothing is concluded from its conditions.
 
+mod doubt;
 mod share;
 
+pub use doubt::Doubt;
+
+use self::doubt::doubt;
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
@@ -15,23 +19,6 @@ use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
-
-/// A reason not to trust the shape of a condition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
-    /// XOR, whose precedence the parser has wrong.
-    Xor,
-    /// := inside an expression.
-    Assignment,
-    /// Adjacent strings, which are one value.
-    AdjacentStrings,
-    /// BINARY or ! in front of an expression bind differently.
-    Prefix,
-    /// sql_mode=ORACLE or HIGH_NOT_PRECEDENCE-like grammar changes.
-    Grammar,
-    /// An alias that begins with a space, which servers take away.
-    Alias,
-}
 
 /// Limits that keep the recursive parser within its stack.
 const OPERATORS_MAX: usize = 5_000;
@@ -340,24 +327,6 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
         }
     }
     Ok(())
-}
-
-fn doubt(text: &[u8], tokens: &[Token], mode: LexMode) -> Option<Doubt> {
-    if mode.foreign_grammar {
-        return Some(Doubt::Grammar);
-    }
-    for pair in tokens.windows(2) {
-        if pair.iter().all(|t| t.kind == TokenKind::Str) {
-            return Some(Doubt::AdjacentStrings);
-        }
-    }
-    tokens.iter().find_map(|t| match t.kind {
-        TokenKind::Op(Op::Assign) => Some(Doubt::Assignment),
-        TokenKind::Op(Op::Not) => Some(Doubt::Prefix),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"XOR") => Some(Doubt::Xor),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"BINARY") => Some(Doubt::Prefix),
-        _ => None,
-    })
 }
 
 /// Reserved words that the parser would take for columns, which they are beside a dot alone.

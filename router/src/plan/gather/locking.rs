@@ -10,6 +10,7 @@ use crate::views;
 use catalog::{Placement, Table, TableName};
 
 const UNCERTAIN: &str = "it locks rows, and it is not certain of which tables";
+const DOUBTED: &str = "it locks rows, and syntax such as BINARY, XOR, ! or := hides which ones";
 // The one reads the newest rows, the other the transaction's snapshot.
 const MIXED: &str = "it reads one table with a lock, and without or with another one too";
 pub(super) const BEYOND_LIMIT: &str = "copies would lock rows that SKIP LOCKED leaves to others, since its \
@@ -22,7 +23,10 @@ impl Read<'_> {
         gather: &mut Gather,
         analysis: Option<&Analysis<'_>>,
     ) -> Result<(), &'static str> {
-        let a = analysis.filter(|a| a.doubt.is_none()).ok_or(UNCERTAIN)?;
+        let a = analysis.ok_or(UNCERTAIN)?;
+        if a.doubt.is_some() {
+            return Err(DOUBTED);
+        }
         let locks = self.locks_of_instances(a).ok_or(UNCERTAIN)?;
         let words = |lock: TableLock| lock.words(self.text, self.tokens).to_ascii_uppercase();
         let behind_views = self.behind_computed_views();
