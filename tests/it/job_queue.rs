@@ -1,6 +1,6 @@
 //! Workers that take jobs with LIMIT and SKIP LOCKED get and lock the rows that they would on one server.
 
-use crate::cluster::{database, shared};
+use crate::cluster::{database, error_of, shared};
 use crate::locked_rows::{Site, locked, session, sites};
 use crate::objects::run;
 use mysql_async::Conn;
@@ -50,6 +50,45 @@ pub async fn workers_lock_their_rows([ours, theirs]: &[Site; 2]) {
             let expected = turns(theirs, level, sql).await;
             let got = turns(ours, level, sql).await;
             assert_eq!(got, expected, "{level}: {sql}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn workers_that_join_lock_the_jobs_that_they_get() {
+    let sites = sites().await;
+    crate::locked_joins::cross(&sites).await;
+    workers_join_their_jobs(&sites).await;
+    let all = "SELECT t.id FROM t JOIN u ON u.id = t.v ORDER BY u.done, t.id LIMIT 1 FOR UPDATE SKIP LOCKED";
+    assert_eq!(error_of(&mut sites[0].session().await, all).await.0, 1235);
+}
+
+/// After [`crate::locked_joins::cross`].
+pub async fn workers_join_their_jobs([ours, theirs]: &[Site; 2]) {
+    let of = ["", "OF j"][usize::from(ours.is_mysql)];
+    for (rest, of) in [
+        ("JOIN u ON u.id = j.v ORDER BY j.id LIMIT 1", ""),
+        ("JOIN u ON u.id = j.v ORDER BY j.id DESC LIMIT 3", of),
+        ("JOIN u ON u.id = j.v LIMIT 1", of),
+        (
+            "JOIN u ON u.id = j.v WHERE j.done * ? = ? ORDER BY j.id LIMIT ?",
+            of,
+        ),
+        ("JOIN u ON u.id = j.id ORDER BY j.id LIMIT 2", of),
+        ("LEFT JOIN u ON u.id = j.v ORDER BY j.id LIMIT 2", ""),
+        (
+            "JOIN u ON u.id = j.v WHERE u.done = 0 ORDER BY j.id LIMIT 1",
+            "",
+        ),
+    ] {
+        let sql = format!("SELECT j.id FROM t j {rest} FOR UPDATE {of} SKIP LOCKED");
+        let nested_loop = sql.replace("j JOIN", "j STRAIGHT_JOIN");
+        let nested_loop = nested_loop.replace("t j", "t j FORCE INDEX (PRIMARY)");
+        // Whether a server lets go of a job without a partner depends on its plan.
+        let levels = ["REPEATABLE READ", "READ COMMITTED"];
+        for level in &levels[..if rest.contains("u.done") { 1 } else { 2 }] {
+            let expected = turns(theirs, level, &nested_loop).await;
+            assert_eq!(turns(ours, level, &sql).await, expected, "{level}: {sql}");
         }
     }
 }
@@ -111,9 +150,12 @@ pub async fn keys_of_texts_and_dates(site: &Site) {
 const TAKE: &str =
     "SELECT id FROM jobs WHERE state = 'new' ORDER BY id LIMIT 3 FOR UPDATE SKIP LOCKED";
 
-async fn take(c: &mut Conn) -> Vec<u32> {
+const TAKE_JOINED: &str = "SELECT j.id FROM jobs j JOIN queues q ON q.job = j.id \
+    WHERE j.state = 'new' ORDER BY j.id LIMIT 3 FOR UPDATE SKIP LOCKED";
+
+async fn take(c: &mut Conn, sql: &str) -> Vec<u32> {
     run(c, &["BEGIN"]).await;
-    c.query(TAKE).await.unwrap()
+    c.query(sql).await.unwrap()
 }
 
 async fn finish(c: &mut Conn, jobs: &[u32]) {
@@ -133,12 +175,17 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
     let (mut c, db) = database().await;
     let make =
         "CREATE TABLE jobs (id INT PRIMARY KEY, state CHAR(4), KEY (state)) SHARD BY HASH (id)";
-    run(&mut c, &[make]).await;
+    let queues = [
+        "CREATE TABLE queues (id INT PRIMARY KEY, job INT, UNIQUE (job, id)) SHARD BY HASH (id)",
+        "INSERT INTO queues SELECT seq + 7, seq FROM seq_0_to_1400",
+    ];
+    run(&mut c, &[make, queues[0], queues[1]]).await;
     let mut workers = Vec::new();
     for _ in 0..WORKERS {
         workers.push(session(shared().port, &db).await);
     }
-    for round in 0..10 {
+    for round in 0..14 {
+        let sql = if round < 10 { TAKE } else { TAKE_JOINED };
         // As many jobs as all workers take together: none may be locked in vain.
         let ids = Vec::from_iter((0..3 * WORKERS).map(|n| round * 100 + n));
         let rows = Vec::from_iter(ids.iter().map(|id| format!("({id}, 'new')"))).join(", ");
@@ -146,7 +193,7 @@ async fn workers_at_once_get_all_jobs_and_none_twice() {
         run(&mut c, &["BEGIN", "INSERT INTO jobs VALUES (9999, 'new')"]).await;
         let taking = workers
             .drain(..)
-            .map(|mut c| tokio::spawn(async { (take(&mut c).await, c) }));
+            .map(|mut c| tokio::spawn(async move { (take(&mut c, sql).await, c) }));
         let mut taken = Vec::new();
         for worker in Vec::from_iter(taking) {
             taken.push(worker.await.unwrap());

@@ -6,9 +6,13 @@
 //! a place that holds all its tables, but nothing is concluded from its conditions.
 
 mod change;
+mod doubt;
+mod share;
 
 pub use change::verb_at;
+pub use doubt::Doubt;
 
+use self::doubt::doubt;
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
@@ -18,23 +22,6 @@ use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
-
-/// A reason not to trust the shape of a condition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
-    /// XOR, whose precedence the parser has wrong.
-    Xor,
-    /// := inside an expression.
-    Assignment,
-    /// Adjacent strings, which are one value.
-    AdjacentStrings,
-    /// BINARY or ! in front of an expression bind differently.
-    Prefix,
-    /// sql_mode=ORACLE or HIGH_NOT_PRECEDENCE-like grammar changes.
-    Grammar,
-    /// An alias that begins with a space, which servers take away.
-    Alias,
-}
 
 /// Limits that keep the recursive parser within its stack.
 const OPERATORS_MAX: usize = 5_000;
@@ -75,7 +62,7 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
     for i in parser_order(text, tokens) {
         let t = &tokens[i];
-        if is_modifier(text, tokens, i) || stars.contains(&i) {
+        if is_modifier(text, tokens, i) || stars.contains(&i) || share::fills(text, tokens, i) {
             continue;
         }
         if commas.contains(&i) {
@@ -270,24 +257,6 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
     Ok(())
 }
 
-fn doubt(text: &[u8], tokens: &[Token], mode: LexMode) -> Option<Doubt> {
-    if mode.foreign_grammar {
-        return Some(Doubt::Grammar);
-    }
-    for pair in tokens.windows(2) {
-        if pair.iter().all(|t| t.kind == TokenKind::Str) {
-            return Some(Doubt::AdjacentStrings);
-        }
-    }
-    tokens.iter().find_map(|t| match t.kind {
-        TokenKind::Op(Op::Assign) => Some(Doubt::Assignment),
-        TokenKind::Op(Op::Not) => Some(Doubt::Prefix),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"XOR") => Some(Doubt::Xor),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"BINARY") => Some(Doubt::Prefix),
-        _ => None,
-    })
-}
-
 /// Reserved words that the parser would take for columns, which they are beside a dot alone.
 fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     const VALUES: [&[u8]; 4] = [b"UTC_DATE", b"UTC_TIME", b"UTC_TIMESTAMP", b"CURRENT_USER"];
@@ -295,6 +264,9 @@ fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     let is_op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
         return None;
+    }
+    if share::begins(text, tokens, at) {
+        return Some(Pt::make_keyword("FOR"));
     }
     let is_query = || (0..at).any(|i| is_word(text, tokens, i, b"SELECT"));
     if (is(b"UNIQUE") || is(b"DISTINCTROW")) && is_query() {
