@@ -158,7 +158,8 @@ impl ServerDefaults {
         let zone = (self.zone != other.zone).then_some("time_zone");
         let variable = zone.or_else(|| ALIKE.into_iter().find(|v| self.get(v) != other.get(v)))?;
         Some(format!(
-            "its {variable} ('{}') does not mean the same as that of shard {name} ('{}'); give all shards the same",
+            "its {variable} ('{}') does not mean the same as that of shard {name} ('{}'); \
+             give all shards the same",
             self.get(variable),
             other.get(variable)
         ))

@@ -8,6 +8,7 @@ mod dump;
 mod guests;
 mod hints;
 mod locks;
+mod options;
 mod recovery;
 mod variables;
 
