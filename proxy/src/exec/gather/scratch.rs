@@ -331,7 +331,7 @@ impl Scratch {
         let query = once.as_deref().unwrap_or(query.as_bytes());
         let copying = copying(worker);
         let mut settings = (*client.settings.all).clone();
-        let of_servers = worker.shared.default_sql_mode();
+        let of_servers = worker.shared.defaults().sql_mode().to_string();
         let mode = settings.get("sql_mode").unwrap_or(&of_servers);
         let kept = VALUE_MODES.iter().filter(|m| mode.contains(**m));
         let kept: Vec<_> = kept.copied().collect();
