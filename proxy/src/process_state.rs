@@ -149,7 +149,7 @@ impl Shared {
     /// The isolation level of new sessions; where shards differ, the weakest.
     pub(crate) fn default_isolation(&self) -> shard::Isolation {
         let shards = self.directory.all();
-        let known = shards.iter().filter_map(|(_, h)| h.health.known());
+        let known = shards.values().filter_map(|h| h.health.known());
         known
             .map(|d| d.defaults.isolation())
             .min()
