@@ -77,6 +77,14 @@ area! {
         "ON DUPLICATE KEY UPDATE uses {column}, which is no column of {table}; insert the value and use \
          VALUES(column)";
 
+    /// A subquery there may read reference tables where the rows are values for a sharded table. Any other
+    /// runs on copies, which give no ids and have no triggers or foreign keys: so not with AUTO_INCREMENT,
+    /// triggers, IGNORE, RETURNING, LAST_INSERT_ID(x) or views, nor without a primary key, nor where a
+    /// foreign key could see the difference. On MySQL it may not read the table that is filled.
+    DuplicateSubquery { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "this subquery in ON DUPLICATE KEY UPDATE is not supported for {table}; read its value first, or \
+         insert the value and use VALUES(column)";
+
     /// Rows would come back from several shards. A DELETE can return them if it would find the same rows
     /// once more (no RAND, no subquery), an INSERT if its rows are values or it has neither IGNORE nor ON
     /// DUPLICATE KEY UPDATE.

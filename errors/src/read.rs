@@ -78,10 +78,12 @@ area! {
         "{what} is not supported on {table}, which has rows on several shards; use SELECT, INSERT, \
          UPDATE or DELETE, or a single table";
 
-    /// Each shard is asked over a connection of its own, which does not have the locks of the session.
+    /// Each shard is asked over a connection of its own, which would wait for the rows that the session's
+    /// transaction has locked. Under LOCK TABLES it is the session's, where nothing may be assigned.
     ExplainSeveral { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "EXPLAIN of a statement on {table}, which has rows on several shards, runs under no locks, and \
-         is for reads and changes of rows; use EXPLAIN SHARD";
+        "EXPLAIN of a statement on {table}, which has rows on several shards, is for reads and changes of \
+         rows, locks none in a transaction, and under LOCK TABLES assigns nothing and calls no stored code; \
+         use EXPLAIN SHARD";
 
     /// The proxy counts the rows of several shards itself then, and sends them the statement unchanged.
     SessionFunction = ER_NOT_SUPPORTED_YET, Unsupported, No:

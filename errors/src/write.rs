@@ -10,8 +10,9 @@ area! {
          meant, say so with WHERE TRUE";
 
     /// Such a statement runs on copies of the rows, where no trigger runs, and what it changed is then
-    /// changed on the shards, where triggers would see other changes than on one server: those of an UPDATE,
-    /// of RETURNING, and where a BEFORE INSERT could repair a row that the copies do not take as it is.
+    /// changed on the shards, where triggers would see other changes than on one server: those of an UPDATE
+    /// of the sharding key or of several tables, of IGNORE and RETURNING, and where a BEFORE trigger could
+    /// repair a row that the copies do not take as it is.
     StagedTrigger { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this statement needs rows of several shards together and changes {table}, which has triggers; \
          change the rows by their keys";

@@ -54,7 +54,10 @@ impl MayChange {
                 let is_target = |t: &&TableName| t.table.eq_ignore_ascii_case(&i.table.name);
                 all.filter(is_target).cloned().collect()
             }
-            _ => all.cloned().collect(),
+            _ => all
+                .filter(|t| !planned.read_views.contains(t))
+                .cloned()
+                .collect(),
         };
         let runs_prepared =
             matches!(&planned.plan, Plan::Local(l) if matches!(**l, Local::ExecutePrepared));

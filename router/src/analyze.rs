@@ -288,7 +288,7 @@ impl Visitor for Held {
 
 /// The clause that needs the rows of several shards in one place; `None` if they may simply follow each
 /// other.
-fn merging_clause(q: &sqlparser::ast::Query) -> Option<&'static str> {
+pub(crate) fn merging_clause(q: &sqlparser::ast::Query) -> Option<&'static str> {
     let SetExpr::Select(s) = q.body.as_ref() else {
         return Some("UNION, EXCEPT or INTERSECT");
     };

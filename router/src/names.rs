@@ -244,7 +244,7 @@ fn is_behind_word_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
 }
 
 /// Index of the parenthesis that is open at an index.
-fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
+pub(crate) fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
     let mut depth = 0usize;
     for i in (0..at).rev() {
         match tokens.get(i)?.kind {

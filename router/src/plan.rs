@@ -6,6 +6,7 @@
 
 mod by_proxy;
 pub mod ddl;
+mod do_statement;
 pub mod explain;
 pub mod filter;
 mod forward;
@@ -119,6 +120,8 @@ pub struct Planned {
     pub tables: SmallVec<[TableName; 2]>,
     /// The table whose rows it changes through a view of several shards.
     pub behind_view: Option<TableName>,
+    /// The views over several shards that an UPDATE or DELETE of other tables reads.
+    pub read_views: Vec<TableName>,
     /// True if the digest says all there is to say, so that the plan serves every text with it.
     pub is_cacheable: bool,
     /// Where and how a statement about another one (EXPLAIN, PREPARE) holds it; for those that look inside.
@@ -185,9 +188,16 @@ impl Planned {
         let is_for_ids_alone =
             traits.gives_id && !traits.stored_code && !Traits::of(text, tokens).last_insert_id;
         let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, &names));
-        let view = crate::views::changed_through(ctx, &statement, &names);
+        let view = crate::views::changed_through(source, &statement);
+        let only_reads = matches!(
+            (&statement, &view),
+            (Statement::Update | Statement::Delete, Ok(None))
+        );
+        let is_read = |t: &&Arc<Table>| only_reads && crate::views::is_spread(ctx.catalog, t);
+        let read_views = names.tables.iter().filter(is_read);
         Self {
             plan,
+            read_views: read_views.map(|t| t.name.clone()).collect(),
             behind_view: view.ok().flatten().map(|v| v.table.name.clone()),
             traits,
             given_ids: given_ids.unwrap_or_default(),

@@ -9,10 +9,12 @@ pub(crate) mod updatable;
 
 use self::updatable::UpdatableView;
 use crate::Refusal;
-use crate::analyze::Analysis;
 use crate::analyze::block::{Body, ItemKind, Meaning};
+use crate::analyze::calls::Call;
+use crate::analyze::dml::changed_instances;
+use crate::analyze::{Analysis, merging_clause};
 use crate::names::{Common, Named, named};
-use crate::plan::{Plan, PlanContext, Planned, Target};
+use crate::plan::{Plan, PlanContext, Planned, Read, Target};
 use catalog::SameName;
 use catalog::{Catalog, KeyColumn, Placement, Sharding, Table, TableDefinition, TableName};
 use errors::DdlError;
@@ -206,7 +208,12 @@ pub(crate) struct Needed {
 }
 
 /// Everything that a view needs which is computed from copies; what depends on others stands behind them.
-pub(crate) fn needed(catalog: &Catalog, view: &Table, out: &mut Vec<Needed>) {
+pub(crate) fn needed(
+    catalog: &Catalog,
+    view: &Table,
+    is_computed: &dyn Fn(&Table) -> bool,
+    out: &mut Vec<Needed>,
+) {
     let (Some((names, lexed)), Some(text)) = (named_in(catalog, view), &view.definition.view)
     else {
         return;
@@ -215,11 +222,59 @@ pub(crate) fn needed(catalog: &Catalog, view: &Table, out: &mut Vec<Needed>) {
     let columns = columns.filter_map(|t| sql::ident::name_of(text.as_bytes(), *t));
     let columns: Vec<String> = columns.map(|c| c.to_lowercase()).collect();
     for table in names.tables {
-        if is_of_several(catalog, &table) {
-            needed(catalog, &table, out);
+        if table.id != view.id && is_computed(&table) {
+            needed(catalog, &table, is_computed, out);
         }
         let columns = columns.clone();
         out.push(Needed { table, columns });
+    }
+}
+
+/// The tables and views that a view reads, through other views too; none for a table.
+pub(crate) fn read_by(catalog: &Catalog, view: &Table) -> Vec<Arc<Table>> {
+    let mut all = Vec::new();
+    needed(catalog, view, &Table::is_view, &mut all);
+    all.into_iter().map(|n| n.table).collect()
+}
+
+/// True for a view of one SELECT that joins and filters tables: a server reads these in its place, unless it
+/// was made with ALGORITHM = TEMPTABLE.
+pub(crate) fn is_mergeable(ctx: PlanContext<'_>, view: &Table) -> bool {
+    let judged = analyzed(ctx, &view.definition, |a| {
+        let mut tables = a.instances.iter().map(|i| i.table());
+        let is_random = |c: &Call| {
+            c.function
+                .is_none_or(|f| f.effects.random || f.effects.counter)
+        };
+        let is_plain = a.blocks.len() == 1
+            && !a.instances.is_empty()
+            && tables.all(|t| t.is_some_and(|t| !t.is_view()))
+            && merging_clause(a.queries.first()?.ast).is_none()
+            && !a.calls.iter().any(|c| c.combines_rows() || is_random(c));
+        Some(is_plain)
+    });
+    judged == Some(true)
+}
+
+/// True for a view that no server merges into a statement: its rows are computed first.
+pub(crate) fn is_materialized(ctx: PlanContext<'_>, view: &Table) -> bool {
+    let judged = analyzed(ctx, &view.definition, |a| {
+        let (query, block) = (a.queries.first()?, a.blocks.first()?);
+        let aggregates = block.pieces().iter().any(|p| a.class(p).has_aggregate);
+        let is_limited = query.ast.limit_clause.is_some();
+        Some(aggregates || is_limited || block.is_distinct() || !block.group_by.is_empty())
+    });
+    judged == Some(true)
+}
+
+/// True for a view over a table that is on several shards.
+pub(crate) fn is_spread(catalog: &Catalog, table: &Table) -> bool {
+    match table.placement {
+        _ if table.definition.view.is_none() => false,
+        Placement::Single(_) => false,
+        Placement::Reference | Placement::Sharded(_) => true,
+        // A reference table changes on every shard or on none.
+        Placement::View(_) => shows_spread(catalog, table),
     }
 }
 
@@ -249,23 +304,27 @@ pub(crate) fn divides(catalog: &Catalog, view: &Table) -> bool {
 
 /// The view over tables of several shards that a statement may change rows through, if there is one.
 pub(crate) fn changed_through(
-    ctx: PlanContext<'_>,
+    read: Read<'_>,
     statement: &Statement,
-    names: &Named,
 ) -> Result<Option<UpdatableView>, Refusal> {
-    let changed: &[Arc<Table>] = match statement {
+    let (ctx, named) = (read.ctx, &read.names.tables);
+    let is_it = |t: &&Arc<Table>| is_spread(ctx.catalog, t);
+    let view = match statement {
         // What it fills is named first; others are read.
-        Statement::Insert(_) | Statement::Load(_) => names.tables.get(..1).unwrap_or_default(),
-        Statement::Update | Statement::Delete => &names.tables,
-        _ => return Ok(None),
+        Statement::Insert(_) | Statement::Load(_) => named.first().filter(is_it).cloned(),
+        Statement::Update | Statement::Delete if named.iter().any(|t| is_it(&t)) => {
+            let changed = changed_tables(read).unwrap_or_else(|| named.to_vec());
+            changed.iter().find(is_it).cloned()
+        }
+        _ => None,
     };
-    let is_spread = |t: &&Arc<Table>| match t.placement {
-        _ if t.definition.view.is_none() => false,
-        Placement::Single(_) => false,
-        Placement::Reference | Placement::Sharded(_) => true,
-        // A reference table changes on every shard or on none.
-        Placement::View(_) => shows_spread(ctx.catalog, t),
-    };
-    let view = changed.iter().find(is_spread);
-    view.map(|view| UpdatableView::of(ctx, view)).transpose()
+    view.map(|view| UpdatableView::of(ctx, &view)).transpose()
+}
+
+/// Those of an UPDATE or DELETE; `None` if any that it names may be among them.
+fn changed_tables(read: Read<'_>) -> Option<Vec<Arc<Table>>> {
+    let parsed = sql::parse::parse(read.text, read.tokens, read.ctx.mode).ok()?;
+    let a = Analysis::of(read.ctx, read.text, read.tokens, &parsed);
+    let changed = changed_instances(&a)?.into_iter();
+    changed.map(|i| i.table().cloned()).collect()
 }

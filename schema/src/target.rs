@@ -2,7 +2,7 @@
 //! and computes when a row is stored, it checks and computes here.
 
 use crate::shadow::Definition;
-use router::plan::staged::{ROW, TargetShadow};
+use router::plan::staged::{ROW, TURN, TargetShadow};
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
@@ -12,6 +12,8 @@ use std::ops::Range;
 pub enum TargetUse {
     /// Those that are there change or go: keys say which of them collide.
     Update,
+    /// The same with a column in which each row gets its turn.
+    UpdateInTurns,
     /// New ones come, and collide where they are going: no keys here. The AUTO_INCREMENT column may be NULL.
     Insert,
 }
@@ -63,9 +65,12 @@ pub fn target(
             out.unique.extend(of_key);
         }
         let is_check = item.clone().any(|t| d.is_word(t, "CHECK"));
-        if is_check || d.is_plain_key(item) && change == TargetUse::Update {
+        if is_check || d.is_plain_key(item) && change != TargetUse::Insert {
             parts.push(d.slice(item.clone()));
         }
+    }
+    if change == TargetUse::UpdateInTurns {
+        parts.push(format!("{} BIGINT UNSIGNED INVISIBLE", quote_name(TURN)));
     }
     let (db, name, row) = (quote_name(database), quote_name(table), quote_name(ROW));
     out.create = format!(

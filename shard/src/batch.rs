@@ -68,6 +68,12 @@ impl Batch {
         self
     }
 
+    /// It is full with one row.
+    pub fn of_one_row(mut self) -> Self {
+        self.rows_max = 1;
+        self
+    }
+
     /// True if it should be sent before another row comes.
     pub fn is_full(&self) -> bool {
         self.rows >= self.rows_max || self.bytes >= INSERT_BYTES_MAX

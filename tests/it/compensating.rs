@@ -63,6 +63,9 @@ async fn images_are_kept_of_the_table_behind_a_view() {
     let view = "CREATE VIEW w AS SELECT id, v FROM t";
     run(&mut c, &[view, &insert, "UPDATE w SET v = v + 1"]).await;
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(5));
+    // A view that is only read needs none.
+    run(&mut c, &["UPDATE t SET v = (SELECT MAX(v) FROM w)"]).await;
+    assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(6));
     forgotten(&mut second, "behind_view").await;
 }
 

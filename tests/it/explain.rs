@@ -1,6 +1,6 @@
 //! EXPLAIN of statements that several shards work on, and what EXPLAIN SHARD advises.
 
-use crate::cluster::database;
+use crate::cluster::{database, error_of};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
@@ -74,6 +74,24 @@ async fn every_shard_that_works_on_it_says_how() {
             .iter()
             .all(|c| c.name_str() != "shard")
     );
+
+    c.query_drop("LOCK TABLES t WRITE").await.unwrap();
+    for sql in [
+        "EXPLAIN SELECT * FROM t ORDER BY c LIMIT 2",
+        "EXPLAIN SELECT RANK() OVER (ORDER BY c) FROM t",
+        "EXPLAIN UPDATE t SET c = 3 WHERE c = 1",
+        "ANALYZE SELECT COUNT(*) FROM t",
+    ] {
+        assert_eq!(plan(&mut c, sql).await, both, "{sql}");
+    }
+    let rows: Vec<Row> = c.exec("EXPLAIN SELECT ? FROM t", (0,)).await.unwrap();
+    assert_eq!(named(&rows), both);
+    assert_eq!(error_of(&mut c, "EXPLAIN SELECT * FROM o").await.0, 1100);
+    assert_eq!(
+        error_of(&mut c, "ANALYZE SELECT @a := c FROM t").await.0,
+        1235
+    );
+    c.query_drop("UNLOCK TABLES").await.unwrap();
 
     let advice = async |c: &mut Conn, sql: &str| -> String {
         let lines: Vec<(String, String)> = c.query(format!("EXPLAIN SHARD {sql}")).await.unwrap();

@@ -56,6 +56,7 @@ mod misread;
 #[cfg(feature = "mysql-server")]
 mod mysql;
 mod objects;
+mod on_copies;
 mod operations;
 mod overload;
 mod own_database;

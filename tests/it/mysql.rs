@@ -6,6 +6,7 @@ mod compared;
 mod dump;
 mod guests;
 mod locks;
+mod on_copies;
 mod recovery;
 
 use crate::cluster::{connect, connect_as};

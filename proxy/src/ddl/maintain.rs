@@ -6,10 +6,12 @@ use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{Done, Session, Stop};
 use crate::show;
 use catalog::ShardId;
-use errors::DdlError;
+use errors::{ClientError, DdlError};
 use router::plan::ddl::maintained::TableList;
+use router::scope::is_system_schema;
 use sql::ObjectName;
 use std::collections::BTreeSet;
+use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 type Row = Vec<Option<String>>;
@@ -25,21 +27,25 @@ struct Maintained {
 /// Each shard does it in turn for the tables that it has; the client gets what one server says of a table.
 pub(super) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> Done {
     transaction::commit_all(s).await?;
-    let tables = names.iter().map(|name| maintained(s, name, run));
+    let first = run.lexed.tokens.first();
+    let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
+    let tables = names.iter().map(|name| match missing_database(name, run) {
+        Some(database) if checksum => Ok(Maintained::missing(database, name)),
+        _ => maintained(s, name, run),
+    });
     let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
     let shards = BTreeSet::from_iter(tables.iter().flat_map(|t| t.shards.clone()));
-    if let (Some(&shard), 1) = (shards.first(), shards.len()) {
+    let is_alike = tables.iter().all(|t| t.shards.len() == shards.len());
+    if let (Some(&shard), 1, true) = (shards.first(), shards.len(), is_alike) {
         return leased::run(s, shard, None, run).await;
     }
-    let list = match tables.iter().all(|t| t.shards.len() == shards.len()) {
+    let list = match is_alike {
         true => None,
         false => {
             let list = TableList::of(run.text, &run.lexed.tokens, names);
             Some(list.ok_or(DdlError::MaintainApart)?)
         }
     };
-    let first = run.lexed.tokens.first();
-    let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
     let (mut all, mut warnings) = (ResultSet::default(), Diagnostics::default());
     // Of tables that are named behind a clause, which is the server's alone to read.
     let mut further = Vec::new();
@@ -59,9 +65,63 @@ pub(super) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         }
         all.columns = part.columns;
     }
+    if checksum {
+        add_missing(s, (names, &tables), (&mut all, &mut warnings), run);
+    }
     let rows = tables.into_iter().flat_map(|t| t.rows);
     all.rows = rows.chain(further).collect();
     Ok(show::answer_in_part(s, all, warnings, run))
+}
+
+impl Maintained {
+    /// For CHECKSUM TABLE of a table that no shard is asked for.
+    fn missing(database: &str, name: &ObjectName) -> Self {
+        Self {
+            shards: Vec::new(),
+            is_sharded: false,
+            rows: vec![vec![Some(format!("{database}.{}", name.name)), None]],
+        }
+    }
+}
+
+/// The database of a name, if there is none such: accounts on shards have no right to ask for its tables.
+fn missing_database<'n>(name: &'n ObjectName, run: Run<'_>) -> Option<&'n str> {
+    let is_there = |d: &&str| run.catalog.databases.contains_key(*d) || is_system_schema(d);
+    name.database.as_deref().filter(|d| !is_there(d))
+}
+
+/// Adds what a server says of tables in missing databases. Each table without a checksum has one warning.
+fn add_missing(
+    s: &Session,
+    (names, tables): (&[ObjectName], &[Maintained]),
+    (all, warnings): (&mut ResultSet, &mut Diagnostics),
+    run: Run<'_>,
+) {
+    const NAME_CHARS: u32 = 384;
+    const BINARY: u16 = 0x80;
+    if all.columns.is_empty() {
+        let sum = ResultColumn {
+            flags: BINARY,
+            ..ResultColumn::number("Checksum", false)
+        };
+        all.columns = vec![ResultColumn::text("Table", NAME_CHARS), sum];
+    }
+    let has_none = |t: &Maintained| t.rows.iter().any(|row| row.last() == Some(&None));
+    let without = names.iter().zip(tables).filter(|(_, t)| has_none(t));
+    for (at, (name, _)) in without.enumerate() {
+        let error = match missing_database(name, run) {
+            None => continue,
+            Some(d) if s.worker.flavor.get().mariadb => ClientError::no_such_table(d, &name.name),
+            Some(d) => ClientError::unknown_database(d),
+        };
+        let said = (
+            "Error".into(),
+            error.code().number.to_string(),
+            error.to_string(),
+        );
+        let conditions = &mut warnings.conditions;
+        conditions.insert(at.min(conditions.len()), said);
+    }
 }
 
 /// Of a table that the catalog does not know, the default shard says what there is to say.

@@ -45,7 +45,7 @@ pub(super) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> D
     }
     let mut scratch = Scratch::open(s, route.scratch, run.plan.traits).await?;
     let mut work = async |s: &mut Session| copy_rows(s, &mut scratch, route, run).await;
-    let bytes = match run.plan.traits.locking {
+    let bytes = match run.plan.traits.locking || route.locks_rows() {
         // Locks need a transaction, and a deadlock on one shard ends it on all.
         true => Box::pin(all_or_nothing(s, SAVEPOINT, work)).await?,
         false => work(s).await?,

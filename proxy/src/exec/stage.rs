@@ -9,6 +9,7 @@ mod added;
 mod changed;
 mod differing;
 mod in_order;
+mod in_turn;
 mod place;
 mod reported;
 mod returned;
@@ -22,6 +23,7 @@ use super::gather::scratch::{Scratch, copying};
 use super::gather::source::Sources;
 use super::gather::{request, rows};
 use super::relay::{Part, RelayOptions, relay};
+use super::write::common_time;
 use super::{Run, leased};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -30,7 +32,7 @@ use crate::session::waiting::{Ending, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table};
 use errors::{TransactionError, WriteError};
-use router::plan::staged::{Cascaded, Changing, StageRoute, StagedEffect};
+use router::plan::staged::{Cascaded, Changing, StageRoute, Staged, StagedEffect};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
@@ -109,7 +111,7 @@ async fn on_copies(
     let (bytes, changing) = stand_ins(s, &mut scratch, route, run).await?;
     let answered = match run.plan.traits.loads {
         true => load(s, &mut scratch, run).await,
-        false => answer(s, &mut scratch, run).await,
+        false => answer(s, &mut scratch, &route.staged, run).await,
     };
     let (mut ok, diagnostics) = differing::unless_for_trigger(&route.staged, answered)?;
     if route.staged.upsert.is_some() {
@@ -128,8 +130,11 @@ async fn on_copies(
     let settings = copying(&s.worker);
     scratch.conn()?.plan_session(&settings, None);
     for one in &changing {
-        match &route.staged.effect {
-            StagedEffect::Changed => {
+        match (&route.staged.effect, &route.staged.row_by_row) {
+            (StagedEffect::Changed, Some(rows)) => {
+                in_turn::write(s, &mut scratch, one, (rows, run), &mut reported).await?;
+            }
+            (StagedEffect::Changed, None) => {
                 let staged = (&route.staged, rows_max);
                 let written = changed::write(s, &mut scratch, one, staged, run).await;
                 // What cannot be taken back is not tried again.
@@ -140,13 +145,24 @@ async fn on_copies(
                     }
                 })?;
             }
-            StagedEffect::Added(added) => {
+            (StagedEffect::Added(added), _) => {
                 added::write(s, &mut scratch, one, (added, run), &mut reported).await?;
             }
         }
     }
     let affected = &mut reported.ok.affected_rows;
     *affected = rows_max.min(*affected).saturating_sub(reported.cascaded);
+    with_returned(s, scratch, (route, &changing), run, reported).await
+}
+
+/// Keeps the copies if the client gets rows of them.
+async fn with_returned(
+    s: &mut Session,
+    mut scratch: Scratch,
+    (route, changing): (&StageRoute, &[Changing]),
+    run: Run<'_>,
+    mut reported: Reported,
+) -> Result<Reported, Stop> {
     let returned = match (&route.staged.effect, changing.first()) {
         (StagedEffect::Added(added), Some(one)) => returned::request(one, added, run),
         _ if route.staged.returning => {
@@ -295,9 +311,15 @@ async fn told(
 async fn answer(
     s: &mut Session,
     scratch: &mut Scratch,
+    staged: &Staged,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), Stop> {
-    let request = request::on_copies(s, scratch, run).await?;
+    let mut request = request::on_copies(s, scratch, run).await?;
+    if staged.row_by_row.is_some() {
+        request = in_turn::request(s, &request, run)?;
+        // Its triggers will have the same.
+        scratch.set_time(common_time(s));
+    }
     let (_, login) = scratch.origin()?;
     let conn = scratch.conn_for(&s.client)?;
     if run.plan.traits.last_insert_id {

@@ -10,7 +10,7 @@ use crate::session::waiting::Ending;
 use crate::session::{Done, Session, Stop};
 use crate::show;
 use catalog::{Catalog, ShardId};
-use errors::ReadError;
+use errors::{ReadError, WriteError};
 use router::args::ParamRef;
 use router::plan::gather::GatherRoute;
 use router::plan::gather::schedule::TableRead;
@@ -26,6 +26,9 @@ use wire::resultset::{ResultSet, RowFormat};
 const NAME_CHARS: u32 = 64;
 /// Bytes of one shard's answer.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// The columns and rows of one shard's answer.
+type ShardPlan = (Vec<ResultColumn>, Vec<TextRow>);
 
 /// What some shards are sent.
 struct Part {
@@ -68,8 +71,12 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     let mut words = run.lexed.tokens.iter().take(at);
     let runs = words.any(|t| is_word(run.text, *t, b"ANALYZE"));
     let waits = runs && inner.plan.traits.locking && s.branches.in_transaction();
-    let is_locked = waits || s.branches.locked().next().is_some();
-    if parts.is_empty() || is_locked {
+    let is_locked = s.branches.locked().next().is_some();
+    // On the session's own connections each shard would leave something of it behind.
+    let traits = run.plan.traits;
+    let changes_session =
+        traits.writes_user_variables || traits.sets_last_insert_id || traits.stored_code;
+    if parts.is_empty() || waits || is_locked && changes_session {
         let table = tables.first().map(|t| format!("the table {t}"));
         let table = table.unwrap_or("tables".to_string());
         return Err(ReadError::ExplainSeveral { table }.into());
@@ -79,7 +86,12 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     for part in parts {
         let text = [words, &part.text].concat();
         for shard in part.shards {
-            ask(s, shard, (&text, &part.params), run, &mut out).await?;
+            let asked = (&text[..], &part.params[..]);
+            let plan = match is_locked {
+                true => ask_under_locks(s, shard, asked, run).await?,
+                false => ask(s, shard, asked, run).await?,
+            };
+            add(&mut out, plan, run.catalog.shard_name(shard));
         }
     }
     Ok(show::answer(s, &out, run))
@@ -142,14 +154,13 @@ fn copied(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
     route.reads().filter_map(part).collect()
 }
 
-/// Adds what a shard says of a text.
+/// What a shard says of a text.
 async fn ask(
     s: &Session,
     shard: ShardId,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
-    out: &mut ResultSet,
-) -> Result<(), Stop> {
+) -> Result<ShardPlan, Stop> {
     let pool = s.worker.pool(shard)?;
     let (settings, database) = (&s.client.settings.all, s.client.database.on_servers());
     let mut lease = pool.lease(s.client.class, settings, database).await?;
@@ -162,26 +173,60 @@ async fn ask(
     }
     // ANALYZE takes as long as what it explains.
     let ending = Ending::with_client(login, conn.thread_id);
-    let answer = async {
-        if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {
-            return with_values(conn, text, (params, bound)).await;
-        }
-        conn.query(text).await?;
-        let answer = conn.answered().await?;
-        Ok(answer.rows().map_err(|e| conn.broken(e))?)
-    };
-    let (columns, rows) = ending.waits(&s.io, &s.client.info, answer).await?;
+    let answer = answer(conn, (text, params), run);
+    ending.waits(&s.io, &s.client.info, answer).await
+}
+
+/// The same on the connection that has the session's locks.
+async fn ask_under_locks(
+    s: &mut Session,
+    shard: ShardId,
+    asked: (&[u8], &[u16]),
+    run: Run<'_>,
+) -> Result<ShardPlan, Stop> {
+    if s.branches.locked().all(|locked| locked != shard) {
+        // No server would say so: this one has no locks at all.
+        return Err(WriteError::NotLocked.into());
+    }
+    let variables = run.plan.traits.reads_user_variables;
+    let acquired = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, shard, variables);
+    acquired.await?;
+    let branch = s.branches.held(shard)?;
+    let login = branch.lease.login();
+    let conn = branch.conn()?;
+    let ending = Ending::with_client(login, conn.thread_id);
+    let answered = ending
+        .waits(&s.io, &s.client.info, answer(conn, asked, run))
+        .await;
+    s.branches.after_steps(&s.client, answered).await
+}
+
+async fn answer(
+    conn: &mut ServerConn,
+    (text, params): (&[u8], &[u16]),
+    run: Run<'_>,
+) -> Result<ShardPlan, Stop> {
+    if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {
+        return with_values(conn, text, (params, bound)).await;
+    }
+    conn.query(text).await?;
+    let answer = conn.answered().await?;
+    Ok(answer.rows().map_err(|e| conn.broken(e))?)
+}
+
+fn add(out: &mut ResultSet, (columns, rows): ShardPlan, shard: &str) {
     if out.columns.is_empty() {
         out.columns = columns;
         out.columns.push(ResultColumn::text("shard", NAME_CHARS));
     }
-    let name = run.catalog.shard_name(shard);
     for row in rows {
         let text = |v: Option<Vec<u8>>| v.map(|v| String::from_utf8_lossy(&v).into_owned());
         let row = row.into_iter().map(text);
-        out.rows.push(row.chain([Some(name.to_string())]).collect());
+        out.rows
+            .push(row.chain([Some(shard.to_string())]).collect());
     }
-    Ok(())
 }
 
 /// The answer to a text with parameters, whose values are texts and numbers.
@@ -189,7 +234,7 @@ async fn with_values(
     conn: &mut ServerConn,
     text: &[u8],
     (params, bound): (&[u16], &Bound<'_>),
-) -> Result<(Vec<ResultColumn>, Vec<TextRow>), Stop> {
+) -> Result<ShardPlan, Stop> {
     let (mut stream, mut rows) = (start(conn, text, (params, Some(bound))).await?, Vec::new());
     while stream.next(conn).await? {
         if stream.bytes() > ANSWER_BYTES_MAX {

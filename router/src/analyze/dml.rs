@@ -2,13 +2,16 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::BlockKind;
+use crate::analyze::block::{Block, BlockKind};
+use crate::analyze::instance::{Has, TableInstance};
 use crate::analyze::scope::parts;
 use crate::traits::Traits;
 use catalog::Placement;
 use catalog::SameName;
 use errors::{Obstacle, WriteError};
-use sqlparser::ast::{Assignment, AssignmentTarget, Delete, Expr, FromTable, TableFactor, Update};
+use sqlparser::ast::{
+    Assignment, AssignmentTarget, Delete, Expr, FromTable, Ident, TableFactor, Update,
+};
 
 /// The name of an assigned column.
 fn assigned(assignment: &Assignment) -> Option<String> {
@@ -103,20 +106,28 @@ pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refus
 
 /// Checks a DELETE; notes what keeps it on one shard.
 pub(crate) fn check_delete(a: &mut Analysis<'_>, d: &Delete) -> Result<(), Refusal> {
-    let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &d.from;
-    let joined = !d.tables.is_empty()
-        || d.using.is_some()
-        || from.len() != 1
-        || from.iter().any(|t| !t.joins.is_empty());
     common(
         a,
         "DELETE",
-        joined,
+        is_joined(d),
         !d.order_by.is_empty(),
         d.limit.is_some(),
         d.returning.is_some(),
     );
     Ok(())
+}
+
+fn is_joined(d: &Delete) -> bool {
+    let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &d.from;
+    !d.tables.is_empty()
+        || d.using.is_some()
+        || from.len() != 1
+        || from.iter().any(|t| !t.joins.is_empty())
+}
+
+/// True for a DELETE in the form that can have several tables.
+pub(crate) fn deletes_from_join(a: &Analysis<'_>) -> bool {
+    matches!(a.blocks.first().map(|b| b.kind), Some(BlockKind::Delete(d)) if is_joined(d))
 }
 
 fn common(
@@ -154,4 +165,59 @@ pub(crate) fn check_reference_write(a: &Analysis<'_>, traits: Traits) -> Result<
         return Err(WriteError::ReferenceDiffers.into());
     }
     Ok(())
+}
+
+/// False if an UPDATE or DELETE only reads a table of its block.
+pub(crate) fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
+    let is_named = |parts: &[&Ident]| {
+        let name = parts.last().map(|i| i.value.as_str());
+        name.is_some_and(|n| {
+            let table = instance.table().map(|t| t.name.table.as_str());
+            n.is_name(&instance.alias) || table == Some(n)
+        })
+    };
+    match block.kind {
+        BlockKind::Update(_) => block.assignments.iter().any(|a| match a.column.as_slice() {
+            [column] => instance.has_column(&column.value) != Has::No,
+            [table @ .., _] => is_named(table),
+            [] => true,
+        }),
+        BlockKind::Delete(Delete {
+            tables,
+            using,
+            from,
+            ..
+        }) => {
+            if using.is_some() || tables.is_empty() && block.instances.len() > 1 {
+                let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = from;
+                return from.iter().any(|t| {
+                    let name = match &t.relation {
+                        TableFactor::Table { name, .. } => name,
+                        _ => return true,
+                    };
+                    parts(name).is_none_or(|p| is_named(&p))
+                });
+            }
+            let names = || tables.iter().map(parts);
+            tables.is_empty() || names().any(|p| p.is_none_or(|p| is_named(&p)))
+        }
+        BlockKind::Select(_) => true,
+    }
+}
+
+/// The instances of tables whose rows an UPDATE or DELETE may change; `None` if that is not certain.
+pub(crate) fn changed_instances<'s>(a: &'s Analysis<'_>) -> Option<Vec<&'s TableInstance>> {
+    let block = a.blocks.first().filter(|_| a.is_understood)?;
+    let own = block.instances.iter().map(|i| &a.instances[*i]);
+    let changed = Vec::from_iter(own.filter(|i| i.table().is_some() && may_change(block, i)));
+    let is_known = |column: &Ident| {
+        changed
+            .iter()
+            .any(|i| i.has_column(&column.value) != Has::No)
+    };
+    let mut columns = block.assignments.iter().map(|a| a.column.last());
+    let is_certain = !matches!(block.kind, BlockKind::Select(_))
+        && !changed.is_empty()
+        && columns.all(|c| c.is_some_and(|c| is_known(c)));
+    is_certain.then_some(changed)
 }

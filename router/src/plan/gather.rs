@@ -6,6 +6,7 @@ pub mod fetch;
 pub mod first_locked;
 pub mod key_set;
 pub mod leading;
+mod locked_views;
 mod locking;
 pub mod opened_once;
 mod partition_clause;
@@ -24,6 +25,7 @@ use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
 use crate::names::named;
+use crate::plan::ddl::steps::shards_of;
 use crate::plan::{Keyed, PlanContext, Read};
 use crate::stored_function::StoredCalls;
 use crate::traits::{Traits, is_word};
@@ -42,6 +44,9 @@ use used::UsedNames;
 
 /// Overrides sql_select_limit.
 pub(crate) const NO_LIMIT: &str = "LIMIT 18446744073709551615";
+
+const QUOTIENT: &str =
+    "it computes with a quotient of a view, which has more digits than copies of it";
 
 /// What is copied for a statement.
 #[derive(Debug, Clone)]
@@ -75,6 +80,10 @@ pub struct GatherTable {
     partitions: Vec<TokenRange>,
     /// It is a view: its definition tells no columns.
     pub is_view: bool,
+    /// It is a view whose rows are locked on the shards, which takes one that they merge into the SELECT.
+    pub must_be_merged: bool,
+    /// Its rows are read with shared locks, though the statement has no such clause.
+    is_shared: bool,
     /// Shards compute columns while they are read, which the session's settings may change.
     pub has_computed_columns: bool,
     /// The statement reads its rows once, from first to last, and shows nothing of its keys.
@@ -167,6 +176,11 @@ impl Gather {
         })
     }
 
+    /// All rows are read with shared locks.
+    pub(super) fn share_all(&mut self) {
+        self.tables.iter_mut().for_each(|t| t.is_shared = true);
+    }
+
     fn selects_partitions(&self) -> bool {
         self.tables.iter().any(|t| !t.partitions.is_empty())
     }
@@ -196,9 +210,7 @@ impl Read<'_> {
         why: String,
     ) -> Result<Gather, Refusal> {
         if analysis.is_some_and(|a| self.computes_with_quotients(a)) {
-            let block =
-                "it computes with a quotient of a view, which has more digits than copies of it";
-            let block = block.to_string();
+            let block = QUOTIENT.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_opened_once(None, &why)?;
@@ -303,7 +315,7 @@ impl Read<'_> {
         let beyond_limit = traits.calc_found_rows || ignores;
         let mut tables: Vec<GatherTable> = Vec::new();
         for t in &names.tables {
-            if !views::is_of_several(self.ctx.catalog, t) {
+            if !self.is_computed(t) {
                 let uses = analysis.and_then(|a| Uses::of(a, &links, t, beyond_limit));
                 put(&mut tables, self.copy(t, &keyed, uses, columns.clone()));
             }
@@ -388,6 +400,8 @@ impl Read<'_> {
             name: t.name.clone(),
             columns,
             is_view: t.is_view(),
+            must_be_merged: t.is_view() && self.locks_through_views(),
+            is_shared: false,
             needs_no_key: false,
             as_bytes: AsBytes::in_any_zone(t),
             partitions: Vec::new(),
@@ -411,11 +425,11 @@ impl Read<'_> {
     /// Adds what a view needs, and the view behind it, if no shard can answer for it.
     fn compute(self, view: &Arc<Table>, tables: &mut Vec<GatherTable>) {
         let catalog = self.ctx.catalog;
-        if !views::is_of_several(catalog, view) {
+        if !self.is_computed(view) {
             return;
         }
         let mut needed = Vec::new();
-        views::needed(catalog, view, &mut needed);
+        views::needed(catalog, view, &|t| self.is_computed(t), &mut needed);
         let columns = Vec::new();
         needed.push(Needed {
             table: view.clone(),
@@ -424,10 +438,11 @@ impl Read<'_> {
         for Needed { table, columns } in needed {
             let mut copied = self.copy(&table, &[], None, Some(UsedNames::of(columns)));
             let query = table.definition.view.as_ref();
-            if let (Some(query), Placement::View(home)) = (query, &table.placement)
-                && views::is_of_several(catalog, &table)
+            if let (Some(query), Some(home)) = (query, shards_of(catalog, &table).first())
+                && self.is_computed(&table)
             {
                 copied.rows = Rows::Computed(query.clone(), *home);
+                copied.must_be_merged = false;
                 copied.columns = None;
             }
             put(tables, copied);

@@ -6,6 +6,7 @@ mod nulls;
 mod of_query;
 mod route;
 mod split;
+mod subqueries;
 
 use crate::Refusal;
 use crate::analyze::unknown_call::unknown_call;
@@ -69,9 +70,11 @@ pub(super) fn on_several(
     insert: &Insert,
 ) -> Result<Plan, Refusal> {
     if read.moves_duplicates(insert, table) {
-        return read.staged_upsert(insert, table);
+        let why = "ON DUPLICATE KEY UPDATE may move rows to other shards";
+        return read.staged_upsert(insert, table, why);
     }
-    let has_query = matches!(insert.source, Rows::Select(_)) || reads_rows(read.text, read.tokens);
+    let has_query = matches!(insert.source, Rows::Select(_))
+        || reads_rows(read.text, read.tokens) && !subqueries::run_on_any_shard(read, table, insert);
     let differs = read.traits.non_deterministic && table.sharding().is_none();
     // What was assigned on the way nobody says with the rows.
     let assigns = read.traits.sets_last_insert_id || read.traits.writes_user_variables;

@@ -50,7 +50,7 @@ impl Read<'_> {
                 false => Refusal::unknown_database(&t.database),
             });
         }
-        let view = crate::views::changed_through(self.ctx, statement, names)?;
+        let view = crate::views::changed_through(self, statement)?;
         if self.is_compound(statement) {
             crate::routine::check(self.text, self.tokens)?;
         }
@@ -76,7 +76,7 @@ impl Read<'_> {
                 self.forward(statement, self.any_copy())
             }
             (Statement::Load(load), _) => self.staged_load(load)?,
-            (Statement::Explain(_), common @ Common::Apart(..)) => {
+            (Statement::Explain(_) | Statement::Do, common @ Common::Apart(..)) => {
                 self.other(statement, &common)?
             }
             (_, Common::Apart(a, b)) if !parseable(statement) => {
@@ -122,13 +122,17 @@ impl Read<'_> {
         }
     }
 
-    /// A statement on tables of several shards that is none of rows: only EXPLAIN may be for one of them.
+    /// A statement on tables of several shards that is none of rows: only EXPLAIN and DO have a plan.
     fn other(self, statement: &Statement, common: &Common) -> Result<Plan, Refusal> {
         match (statement, common) {
             (Statement::Explain(at), Common::Sharded(_) | Common::Apart(..))
                 if !self.traits.analyzes_change =>
             {
                 Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at))))
+            }
+            (Statement::Do, _) => {
+                let plan = self.do_statement();
+                plan.ok_or_else(|| other_statement(statement, common))
             }
             _ => Err(other_statement(statement, common)),
         }
@@ -324,7 +328,7 @@ fn other_statement(statement: &Statement, common: &Common) -> Refusal {
         }
         Statement::LockTables => "LOCK TABLES",
         Statement::Handler => "HANDLER",
-        Statement::Do => "DO",
+        Statement::Do => "this form of DO",
         Statement::Insert(None) => "this form of INSERT",
         _ => "this statement",
     };

@@ -3,20 +3,22 @@
 
 mod changing;
 mod order;
+mod row_by_row;
 mod row_statement;
 mod triggers;
 mod upsert;
 
 pub use changing::{Changing, ROW, TargetShadow};
 pub use order::{Cascaded, ChangeOrder};
+pub use row_by_row::{RowByRow, TURN};
 pub use row_statement::RowStatement;
 pub use upsert::Upsert;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
-use crate::analyze::dml::updates_key;
-use crate::analyze::instance::{Has, TableInstance};
+use crate::analyze::dml::{may_change, updates_key};
+use crate::analyze::instance::TableInstance;
 use crate::names::{Named, named};
 use crate::plan::forward::Together;
 use crate::plan::gather::GatherRoute;
@@ -31,7 +33,7 @@ use errors::{Cause, ErrorClass, InsertError, Obstacle, ReadError, WriteError};
 use sql::TokenRange;
 use sql::insert::{Insert, InsertSource};
 use sql::load::Load;
-use sqlparser::ast::{Delete, Expr, FromTable, Ident};
+use sqlparser::ast::Expr;
 use std::sync::Arc;
 
 /// The version that knows INVISIBLE columns, which number the copies of rows that change.
@@ -52,6 +54,8 @@ pub struct Staged {
     pub order: ChangeOrder,
     /// It is an INSERT that changes rows as an UPDATE does, besides adding others.
     pub upsert: Option<Upsert>,
+    /// It is an UPDATE of a table with triggers.
+    pub row_by_row: Option<RowByRow>,
 }
 
 /// How the rows of a target change.
@@ -210,6 +214,8 @@ impl Read<'_> {
                 })),
                 ..f
             })),
+            // Copies are the only way for such a view, so what forbids them is the reason.
+            (Err(why), Err(_)) if self.names.whole_view.is_some() => Err(why),
             (Err(_), Err(refusal)) => Err(refusal),
         }
     }
@@ -223,6 +229,7 @@ impl Read<'_> {
         let mut targets = self.targets(analysis);
         let staged = Staged {
             order: self.change_order(analysis, &mut targets),
+            row_by_row: analysis.and_then(RowByRow::of),
             targets,
             upsert: None,
             effect: StagedEffect::Changed,
@@ -244,6 +251,7 @@ impl Read<'_> {
                 assignments.iter().any(|a| gives(a, &column.name))
             })?;
         }
+        self.check_views(analysis, &staged.targets, why)?;
         let again = !self.traits.non_deterministic && !self.has_word(b"SELECT");
         if !staged.returning || again {
             return self.check_reads(staged, analysis, why);
@@ -279,6 +287,14 @@ impl Read<'_> {
         insert: &Insert,
         table: &Arc<Table>,
     ) -> Result<Plan, Refusal> {
+        match self.has_subquery_on_duplicate(insert) && self.asks_beside_copies(insert, table) {
+            true => self.staged_upsert(insert, table, "ON DUPLICATE KEY UPDATE has a subquery"),
+            false => self.staged_new_rows(insert, table),
+        }
+    }
+
+    /// The copies give the new rows, and the shards find their duplicates.
+    fn staged_new_rows(self, insert: &Insert, table: &Arc<Table>) -> Result<Plan, Refusal> {
         self.check_returning(insert, table)?;
         super::insert::check_on_duplicate(self, table, insert)?;
         self.check_tail(insert, table)?;
@@ -333,6 +349,7 @@ impl Read<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: None,
+            row_by_row: None,
         };
         let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
         let why = match insert.source {
@@ -393,6 +410,7 @@ impl Read<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: None,
+            row_by_row: None,
         };
         let why = "its rows go to several shards".to_string();
         let together = self.staged(computed, Vec::new(), None, why, staged)?;
@@ -410,10 +428,9 @@ impl Read<'_> {
         if self.traits.non_deterministic && table.sharding().is_none() {
             return Err(InsertError::ReferenceInsertDiffers.into());
         }
-        let tail = self.tokens.get(insert.tail as usize..).unwrap_or_default();
-        if tail.iter().any(|t| is_word(self.text, *t, b"SELECT")) {
-            let (column, table) = ("a subquery".to_string(), table.name.to_string());
-            return Err(InsertError::DuplicateFromSource { column, table }.into());
+        if self.has_subquery_on_duplicate(insert) {
+            let table = table.name.to_string();
+            return Err(InsertError::DuplicateSubquery { table }.into());
         }
         Ok(())
     }
@@ -539,41 +556,4 @@ pub(super) fn writes_reference(a: &Analysis<'_>) -> bool {
 /// True if a change reaches reference tables beside others: these are on one shard, the former on all.
 fn changes_reference(a: &Analysis<'_>) -> bool {
     writes_reference(a) && a.any_placement(|p| *p != Placement::Reference)
-}
-
-fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
-    let is_named = |parts: &[&Ident]| {
-        let name = parts.last().map(|i| i.value.as_str());
-        name.is_some_and(|n| {
-            let table = instance.table().map(|t| t.name.table.as_str());
-            n.is_name(&instance.alias) || table == Some(n)
-        })
-    };
-    match block.kind {
-        BlockKind::Update(_) => block.assignments.iter().any(|a| match a.column.as_slice() {
-            [column] => instance.has_column(&column.value) != Has::No,
-            [table @ .., _] => is_named(table),
-            [] => true,
-        }),
-        BlockKind::Delete(Delete {
-            tables,
-            using,
-            from,
-            ..
-        }) => {
-            if using.is_some() || tables.is_empty() && block.instances.len() > 1 {
-                let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = from;
-                return from.iter().any(|t| {
-                    let name = match &t.relation {
-                        sqlparser::ast::TableFactor::Table { name, .. } => name,
-                        _ => return true,
-                    };
-                    crate::analyze::scope::parts(name).is_none_or(|p| is_named(&p))
-                });
-            }
-            let names = || tables.iter().map(crate::analyze::scope::parts);
-            tables.is_empty() || names().any(|p| p.is_none_or(|p| is_named(&p)))
-        }
-        BlockKind::Select(_) => true,
-    }
 }

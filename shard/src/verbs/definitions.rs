@@ -66,6 +66,27 @@ impl ServerConn {
         Ok(json.map(|(c, _)| c.to_string()).collect())
     }
 
+    /// True if a view that only joins and filters tables is merged into a SELECT, whose locking clause then
+    /// reaches these. MySQL shows the algorithm by whether the view can be changed.
+    pub async fn merges_view(
+        &mut self,
+        view: &TableName,
+        mariadb: bool,
+    ) -> Result<bool, ShardError> {
+        let merged = match mariadb {
+            true => "ALGORITHM IN ('MERGE', 'UNDEFINED')",
+            false => "IS_UPDATABLE = 'YES'",
+        };
+        let hex = |name: &str| String::from_iter(name.bytes().map(|b| format!("{b:02x}")));
+        // Whatever the session's sql_mode says of backslashes.
+        let (database, name) = (hex(&view.database), hex(&view.table));
+        let sql = format!(
+            "SELECT MIN({merged}) FROM information_schema.VIEWS \
+             WHERE TABLE_SCHEMA = _utf8mb4 x'{database}' AND TABLE_NAME = _utf8mb4 x'{name}' LIMIT 1"
+        );
+        Ok(self.run(&sql).await?.number() == Some(1))
+    }
+
     /// True if a text column of a view is a constant, whose collation gives way to any column's.
     pub async fn is_constant_text(&mut self, view: &str, column: &str) -> Result<bool, ShardError> {
         const OF_CONSTANTS: u64 = 4;

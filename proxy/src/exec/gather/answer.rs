@@ -10,6 +10,7 @@ use crate::session::waiting::{spawn_kill, unless_ended};
 use crate::session::{Done, Outcome, Session, Stop};
 use router::Traits;
 use shard::ServerConn;
+use sql::Statement;
 
 /// Runs the client's statement on the scratch connection and passes its answer on.
 pub(in crate::exec) async fn answer(s: &mut Session, scratch: &mut Scratch, run: Run<'_>) -> Done {
@@ -92,7 +93,8 @@ async fn learn(
         };
         let ok = end.ok.as_ref();
         outcome.insert_id = ok.map(|ok| ok.last_insert_id).filter(|id| *id != 0);
-        if traits.into_variables && !traits.calc_found_rows && ok.is_some() {
+        let sends_no_rows = traits.into_variables || run.plan.statement == Statement::Do;
+        if sends_no_rows && !traits.calc_found_rows && ok.is_some() {
             // Of what goes into variables a server counts nothing where it needs no table.
             outcome.found_rows = conn.found_rows().await?;
         }

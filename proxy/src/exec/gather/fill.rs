@@ -129,6 +129,7 @@ pub(in crate::exec) fn target_of(
     staged: &Staged,
 ) -> Result<TargetShadow, Stop> {
     let change = match staged.effect {
+        StagedEffect::Changed if staged.row_by_row.is_some() => TargetUse::UpdateInTurns,
         StagedEffect::Changed => TargetUse::Update,
         StagedEffect::Added(_) => TargetUse::Insert,
     };
@@ -196,6 +197,12 @@ async fn shadow_of(
     let view = name.quoted();
     let rows = conn.only_reading(async |conn| conn.column_definitions(&view).await);
     let rows = rows.await?;
+    let merges = async |conn: &mut ServerConn| conn.merges_view(name, flavor.mariadb).await;
+    if table.must_be_merged && !conn.only_reading(merges).await? {
+        let why = "the rows behind this view cannot be locked through it (ALGORITHM = TEMPTABLE, on MySQL \
+                   also an outer join); name its tables in the statement";
+        return Err(no_stand_in(name, why.to_string()));
+    }
     let may_be_json = |row: &&Vec<String>| {
         let is_text =
             matches!(&row[..], [c, _, collation, ..] if keeps(c) && collation.starts_with("utf8"));

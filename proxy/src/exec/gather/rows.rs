@@ -22,7 +22,7 @@ pub(in crate::exec) async fn copy(
     (route, staged): (&GatherRoute, Option<&Staged>),
     run: Run<'_>,
 ) -> Result<Filled, Stop> {
-    let locks = match staged.is_some() || run.plan.traits.locking {
+    let locks = match staged.is_some() || run.plan.traits.locking || route.locks_rows() {
         false => Locks::Nothing,
         true if locks_gaps(s) => Locks::RowsRead(s.worker.shared.pool.gather_keys_max as u64),
         true => Locks::RowsFound,

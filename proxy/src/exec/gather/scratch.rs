@@ -167,6 +167,11 @@ impl Scratch {
         Ok(conn)
     }
 
+    /// NOW() for texts of the client.
+    pub(in crate::exec) fn set_time(&mut self, time: Option<String>) {
+        self.time = time;
+    }
+
     /// The pool that it comes from, and who is logged in there.
     pub(in crate::exec) fn origin(&self) -> Result<(Rc<ShardPool>, Login), ShardError> {
         let lease = self.lease().ok_or(AvailabilityError::Disconnected)?;

@@ -267,7 +267,7 @@ fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
 }
 
 /// The text with the number of all warnings at its end.
-fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
+pub(super) fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
     let text = String::from_utf8_lossy(info);
     let counts = text.trim_end_matches(|c: char| c.is_ascii_digit());
     match counts.ends_with("Warnings: ") {

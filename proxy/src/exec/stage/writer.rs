@@ -20,6 +20,7 @@ fn batch_of(statement: &RowStatement) -> Batch {
         statement.width,
     );
     match &statement.condition {
+        Some(condition) if statement.is_for_one_row => batch.of_conditions(condition).of_one_row(),
         Some(condition) => batch.of_conditions(condition),
         None => batch,
     }

@@ -6,7 +6,6 @@ use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstance;
 use crate::plan::Read;
 use crate::traits::is_word;
-use crate::views;
 use catalog::{SameName, Table};
 use sql::splice::excerpt;
 use sql::{Op, Token, TokenKind, TokenRange};
@@ -51,7 +50,7 @@ impl Read<'_> {
                 continue;
             };
             let mut named = self.names.tables.iter();
-            if named.any(|t| views::is_of_several(self.ctx.catalog, t)) {
+            if named.any(|t| self.is_computed(t)) {
                 return Err("it selects partitions beside a view that is computed from copies");
             }
             if clauses.len() < uses.len() || clauses.iter().any(|c| words(c) != first) {

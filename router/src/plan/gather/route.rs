@@ -134,6 +134,11 @@ impl GatherRoute {
         self.leading.take_if(|l| l.sorts_texts());
     }
 
+    /// True if rows of a read are locked while they are copied.
+    pub fn locks_rows(&self) -> bool {
+        self.tables.iter().any(|t| !t.lock.is_empty())
+    }
+
     /// Where the PARTITION clauses stand that the shards get.
     pub fn partition_clauses(&self) -> Vec<TokenRange> {
         let tables = self.tables.iter();
@@ -225,7 +230,10 @@ impl GatherTable {
             table: self.clone(),
             shards,
             fetches: fetches(true),
-            lock: words(self.lock.as_ref()),
+            lock: match self.is_shared {
+                true => b"LOCK IN SHARE MODE".to_vec(),
+                false => words(self.lock.as_ref()),
+            },
             partitions: String::from_utf8_lossy(&words(self.partitions.first())).into_owned(),
             quiet: None,
             is_held_back: false,

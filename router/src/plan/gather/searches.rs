@@ -7,7 +7,6 @@ use crate::analyze::unknown_call::needs_table;
 use crate::args::Args;
 use crate::plan::Read;
 use crate::plan::filter::FilterText;
-use crate::views;
 use sql::splice::Splices;
 use sql::{Token, TokenKind, TokenRange};
 
@@ -67,11 +66,7 @@ impl Read<'_> {
             return Ok(Searches::default());
         }
         // A view would read the same copies, and need other rows.
-        let has_view = self
-            .names
-            .tables
-            .iter()
-            .any(|t| views::is_of_several(self.ctx.catalog, t));
+        let has_view = self.names.tables.iter().any(|t| self.is_computed(t));
         let a = analysis.filter(|_| !has_view).ok_or(NOT_SENT)?;
         let id = |i: usize| {
             a.instances[i]

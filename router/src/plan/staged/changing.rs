@@ -2,6 +2,7 @@
 //! the rows.
 
 use super::order::{Cascaded, ChangeOrder};
+use crate::plan::gather::NO_LIMIT;
 use crate::plan::gather::as_bytes::AsBytes;
 use catalog::{Table, TableName};
 use sql::ident::{quote_name, quote_names};
@@ -76,7 +77,7 @@ impl Changing {
         let mut sorted = self.sorted_by(order, "b.");
         sorted.push(format!("b.{row}"));
         format!(
-            "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY {}",
+            "SELECT {}, a.{row}, {} FROM {} b LEFT JOIN {} a ON a.{row} = b.{row} ORDER BY {} {NO_LIMIT}",
             of("b."),
             of("a."),
             self.before().quoted(),
@@ -124,7 +125,7 @@ impl Changing {
     pub fn new_rows(&self) -> String {
         let columns = AsBytes::of(&self.table).select_list("", &self.target.columns);
         format!(
-            "SELECT {columns} {} ORDER BY {}",
+            "SELECT {columns} {} ORDER BY {} {NO_LIMIT}",
             self.new_ones(),
             quote_name(ROW)
         )

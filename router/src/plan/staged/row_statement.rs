@@ -17,6 +17,8 @@ pub struct RowStatement {
     pub width: usize,
     /// The condition that each row is, if they are no list of values.
     pub condition: Option<String>,
+    /// Each row has a statement of its own.
+    pub is_for_one_row: bool,
 }
 
 impl RowStatement {
@@ -30,6 +32,7 @@ impl RowStatement {
             tail,
             width: columns.len(),
             condition: None,
+            is_for_one_row: false,
         }
     }
 
@@ -50,15 +53,7 @@ impl RowStatement {
             head += &format!("({}) IN (", quote_names(primary));
             tail.push(')');
         } else {
-            let equals = primary.iter().map(|c| {
-                let value = match is_bits(table, c) {
-                    // It comes as bytes, and is compared as a number.
-                    true => "CAST(CONV(HEX(?), 16, 10) AS UNSIGNED)",
-                    false => "?",
-                };
-                format!("{} = {value}", quote_name(c))
-            });
-            condition = Some(format!("({})", Vec::from_iter(equals).join(" AND ")));
+            condition = Some(equals_key(one));
         }
         let sorted = order.map_or_else(Vec::new, |order| one.sorted_by(order, ""));
         if !sorted.is_empty() {
@@ -69,8 +64,22 @@ impl RowStatement {
             tail: tail.into_bytes(),
             width: primary.len(),
             condition,
+            is_for_one_row: false,
         }
     }
+}
+
+/// The condition that a row has the primary key that parameters give.
+pub(super) fn equals_key(one: &Changing) -> String {
+    let equals = one.target.primary.iter().map(|c| {
+        let value = match is_bits(&one.table, c) {
+            // It comes as bytes, and is compared as a number.
+            true => "CAST(CONV(HEX(?), 16, 10) AS UNSIGNED)",
+            false => "?",
+        };
+        format!("{} = {value}", quote_name(c))
+    });
+    format!("({})", Vec::from_iter(equals).join(" AND "))
 }
 
 fn is_bits(table: &Table, column: &str) -> bool {

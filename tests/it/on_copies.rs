@@ -1,0 +1,191 @@
+//! Writes on copies that read views, have subqueries in ON DUPLICATE KEY UPDATE, or run triggers; and DO.
+
+use crate::cluster::{connect, database, error_of, plain, shared};
+use crate::compare::{Seen, see};
+use crate::shardctl::{dba, fine};
+use crate::users::{add, databases, log_in};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Params};
+
+/// Each with a statement that takes two numbers, and the table that shows what it did.
+const CORPORA: [(&str, &str, &str); 3] = [
+    (
+        "reading_views",
+        include_str!("../compare/reading_views.sql"),
+        "UPDATE t JOIN totals ON total > id SET v = ? WHERE t_id = 1 AND id < ?",
+    ),
+    (
+        "duplicate_subqueries",
+        include_str!("../compare/duplicate_subqueries.sql"),
+        "INSERT INTO t (id) VALUES (?) ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o WHERE id < ?)",
+    ),
+    (
+        "updates_with_triggers",
+        include_str!("../compare/updates_with_triggers.sql"),
+        "UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
+    ),
+];
+
+async fn run(c: &mut Conn, list: &[&str]) {
+    for sql in list {
+        let done = c.query_drop(*sql).await;
+        done.unwrap_or_else(|e| panic!("{sql}: {e}"));
+    }
+}
+
+/// Runs the corpora as texts, then prepared. Only lines behind `refused: ` may be refused, and must be; those
+/// behind `MariaDB: ` are errors on MySQL.
+pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
+    let mut different = Vec::new();
+    for (prepared, (name, corpus, with_values)) in [false, true]
+        .into_iter()
+        .flat_map(|p| CORPORA.map(|c| (p, c)))
+    {
+        let start = format!("CREATE DATABASE {name}_{prepared}; USE {name}_{prepared}");
+        run(ours, &[&start]).await;
+        run(theirs, &[&start]).await;
+        let lines = corpus.lines().filter(|l| !l.starts_with("--"));
+        for line in lines.chain([with_values, "SELECT * FROM t ORDER BY 1, 2"]) {
+            let (sql, is_refused) = match line.split_once(": ") {
+                Some(("refused", sql)) => (sql, true),
+                Some(("MariaDB", sql)) => (sql, !mariadb),
+                _ => (line, false),
+            };
+            let (prepared, params) = match line == with_values {
+                true => (true, Params::from((3, 4))),
+                false => (prepared && is_about_rows(sql), Params::Empty),
+            };
+            let got = see(ours, sql, prepared, params.clone(), false).await;
+            let wanted = match (&got, is_refused) {
+                // A shard that prepares it may give the error of one server first.
+                (Seen::Error(1235 | 1443 | 1093, ..), true) => continue,
+                (_, true) => None,
+                (_, false) => Some(see(theirs, sql, prepared, params, false).await),
+            };
+            let is_same = |wanted: &Seen| match sql.starts_with("SELECT")
+                || !mariadb && !is_about_rows(sql)
+            {
+                true => got.without_chance_on_mysql() == wanted.without_chance_on_mysql(),
+                false => got == *wanted,
+            };
+            if !wanted.as_ref().is_some_and(is_same) {
+                let (got, wanted) = (got.shown(), wanted.map(|w| w.shown()));
+                different.push(format!(
+                    "{sql} (prepared: {prepared})\n  ours:   {got}\n  theirs: {wanted:?}"
+                ));
+            }
+        }
+    }
+    assert!(different.is_empty(), "{}", different.join("\n"));
+}
+
+fn is_about_rows(sql: &str) -> bool {
+    let verbs = ["SELECT", "INSERT", "UPDATE", "DELETE", "DO"];
+    verbs.iter().any(|verb| sql.starts_with(verb))
+}
+
+#[tokio::test]
+async fn views_subqueries_and_triggers_agree() {
+    let mut ours = connect(shared().port).await;
+    corpora_agree(&mut ours, &mut connect(plain().shard_port).await, true).await;
+}
+
+/// `c` and `other` have the same empty database.
+pub async fn rows_behind_views_are_the_newest_and_locked(c: &mut Conn, other: &mut Conn) {
+    let tables = [
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE o (id INT PRIMARY KEY, w INT) SHARD BY HASH (id)",
+        "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (4, 0)",
+        "INSERT INTO o VALUES (1, 0), (2, 0), (3, 0), (4, 0)",
+        "CREATE VIEW merged AS SELECT w FROM o",
+        "CREATE VIEW nested AS SELECT w FROM merged",
+        "CREATE VIEW grouped AS SELECT id, MAX(w) AS w FROM o GROUP BY id",
+        "CREATE VIEW asking AS SELECT (SELECT w FROM o WHERE o.id = t.id) AS w FROM t",
+    ];
+    run(c, &tables).await;
+    run(other, &["SET innodb_lock_wait_timeout = 1"]).await;
+    for (n, from) in (1..).zip(["merged", "nested", "grouped", "asking"]) {
+        run(c, &["BEGIN", "SELECT * FROM o"]).await;
+        run(other, &["UPDATE o SET w = w + 1"]).await;
+        run(c, &[&format!("DO @sum := (SELECT SUM(w) FROM {from})")]).await;
+        assert_eq!(
+            c.query_first("SELECT CAST(@sum AS SIGNED)").await.unwrap(),
+            Some(4 * n),
+            "{from}"
+        );
+        run(c, &["ROLLBACK"]).await;
+    }
+    for (n, from) in (5..).zip(["merged", "nested", "grouped"]) {
+        run(c, &["BEGIN", "SELECT * FROM o"]).await;
+        run(other, &["UPDATE o SET w = w + 1"]).await;
+        run(
+            c,
+            &[&format!("UPDATE t SET v = (SELECT SUM(w) FROM {from})")],
+        )
+        .await;
+        let stored = c.query_first("SELECT v FROM t WHERE id = 1").await;
+        assert_eq!(stored.unwrap(), Some(4 * n), "{from}");
+        assert_eq!(
+            error_of(other, "UPDATE o SET w = 0 WHERE id = 1").await.0,
+            1205
+        );
+        run(c, &["ROLLBACK"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_change_reads_and_locks_the_newest_rows_behind_a_view() {
+    let (mut c, db) = database().await;
+    let mut other = connect(shared().port).await;
+    run(&mut other, &[&format!("USE {db}")]).await;
+    rows_behind_views_are_the_newest_and_locked(&mut c, &mut other).await;
+}
+
+#[tokio::test]
+async fn a_change_reads_no_more_than_its_user_may() {
+    let ctl = dba();
+    let mut root = databases(&["oc_mine", "oc_shown", "oc_bank"]).await;
+    let objects = [
+        "CREATE TABLE oc_bank.pin (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE oc_mine.t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "INSERT INTO oc_bank.pin VALUES (1, 1), (2, 2), (3, 300), (4, 400)",
+        "INSERT INTO oc_mine.t VALUES (1, 0), (2, 0)",
+        "CREATE VIEW oc_shown.small AS SELECT id, v FROM oc_bank.pin WHERE v < 9",
+        "CREATE SQL SECURITY INVOKER VIEW oc_shown.own AS SELECT id, v FROM oc_bank.pin",
+        "CREATE VIEW oc_shown.grouped AS SELECT id, SUM(v) AS v FROM oc_bank.pin GROUP BY id",
+        "CREATE VIEW oc_bank.hidden AS SELECT id, v FROM oc_bank.pin",
+    ];
+    run(&mut root, &objects).await;
+    add(ctl, "copier", "p");
+    fine(ctl, &["user", "grant", "copier", "oc_mine", "read,write"]);
+    fine(ctl, &["user", "grant", "copier", "oc_shown", "read"]);
+    let mut c = log_in("copier", "p", "oc_mine").await.unwrap();
+    run(
+        &mut c,
+        &["UPDATE t SET v = (SELECT SUM(v) FROM oc_shown.small)"],
+    )
+    .await;
+    for from in [
+        "oc_shown.own",
+        "oc_shown.grouped",
+        "oc_bank.hidden",
+        "oc_bank.pin",
+    ] {
+        let sum = format!("(SELECT SUM(v) FROM {from})");
+        for sql in [
+            format!("UPDATE t SET v = {sum}"),
+            format!("DELETE FROM t WHERE {sum} > 0"),
+            format!("DO @sum := {sum}"),
+        ] {
+            let (code, text) = error_of(&mut c, &sql).await;
+            assert!(
+                [1044, 1142, 1143, 1356].contains(&code),
+                "{sql}: {code} {text}"
+            );
+        }
+    }
+    let upsert =
+        "INSERT INTO t VALUES (1, 0) ON DUPLICATE KEY UPDATE v = (SELECT SUM(v) FROM oc_bank.pin)";
+    assert!([1044, 1142].contains(&error_of(&mut c, upsert).await.0));
+    assert_eq!(c.query::<u32, _>("SELECT v FROM t").await.unwrap(), [3, 3]);
+}
