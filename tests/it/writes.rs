@@ -84,7 +84,10 @@ async fn what_a_write_on_copies_cannot_do_is_refused_before_it_begins() {
     for (sql, part) in [
         ("DELETE FROM nokey ORDER BY id LIMIT 1", "no primary key"),
         ("UPDATE s SET id = id + 100", "foreign key"),
-        ("UPDATE noted JOIN s USING (id) SET noted.v = 1", "triggers"),
+        (
+            "UPDATE noted JOIN s USING (id) SET noted.v = 1, s.v = 1",
+            "triggers",
+        ),
         ("INSERT INTO computed SELECT * FROM s", "computes"),
         (
             "REPLACE INTO computed (g, id) SELECT 9, id FROM s",

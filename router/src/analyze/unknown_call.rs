@@ -183,7 +183,12 @@ fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
         "COLUMNS" | "ESCAPE" | "AGAINST" => is_value,
         "ANALYSE" => word(&[b"PROCEDURE"]),
         "LATERAL" => begins_query(),
-        "DO" => begins_query() || text[..tokens[at].start as usize].trim_ascii().is_empty(),
+        "DO" => {
+            let has_query = tokens
+                .get(at + 2)
+                .is_some_and(|t| is_word(text, *t, b"SELECT"));
+            has_query || text[..tokens[at].start as usize].trim_ascii().is_empty()
+        }
         "JSON_TABLE" => {
             let is_joined = word(&[b"FROM", b"JOIN", b"STRAIGHT_JOIN", b"LATERAL"]);
             is_joined || crate::names::stands_for_table(text, tokens, at)
