@@ -2,6 +2,7 @@
 //! use, and what it changed there is then changed on the shards.
 
 mod changing;
+mod one_search;
 mod order;
 mod row_by_row;
 mod row_statement;
@@ -9,6 +10,7 @@ mod triggers;
 mod upsert;
 
 pub use changing::{Changing, ROW, TargetShadow};
+pub(super) use one_search::no_search;
 pub use order::{Cascaded, ChangeOrder};
 pub use row_by_row::{RowByRow, TURN};
 pub use row_statement::RowStatement;
@@ -168,7 +170,7 @@ impl Read<'_> {
                     _ => (Vec::new(), true),
                 };
                 if alone && !moves {
-                    return Ok(Plan::Forward(f));
+                    return Ok(Plan::Forward(self.with_one_search(f, analysis)));
                 }
                 let why = match (&f.target, moves) {
                     (_, true) => "it may change rows on other shards too".to_string(),
@@ -205,13 +207,7 @@ impl Read<'_> {
             (Ok(together), Err(_)) => Ok(self.only_staged(together)),
             (Err(why), Ok(_)) if moves => Err(why),
             (Err(why), Ok(f)) => Ok(Plan::Forward(Forward {
-                together: Some(Box::new(Together {
-                    gather: Err(why),
-                    merge: None,
-                    partial: None,
-                    resolve: None,
-                    staged: None,
-                })),
+                together: Some(Box::new(Together::refused(why))),
                 ..f
             })),
             // Copies are the only way for such a view, so what forbids them is the reason.
@@ -237,6 +233,7 @@ impl Read<'_> {
             ignores: self
                 .tokens
                 .iter()
+                .skip(sql::parse::verb_at(self.text, self.tokens))
                 .take(4)
                 .any(|t| is_word(self.text, *t, b"IGNORE")),
         };
@@ -486,7 +483,6 @@ impl Read<'_> {
 
     /// Tables whose rows an UPDATE or DELETE may change; all that it names if that is not certain.
     fn targets(self, analysis: Option<&Analysis<'_>>) -> Vec<Arc<Table>> {
-        // In front of a change with WITH stand queries of others.
         let is_change = |b: &&Block<'_>| !matches!(b.kind, BlockKind::Select(_));
         let block = analysis.and_then(|a| Some((a, a.blocks.first().filter(is_change)?)));
         let mut out: Vec<Arc<Table>> = Vec::new();

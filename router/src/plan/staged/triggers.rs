@@ -3,7 +3,6 @@
 
 use super::{RowByRow, Staged, StagedEffect};
 use crate::plan::Read;
-use crate::traits::is_word;
 use crate::views;
 use catalog::definition::{Action, ForeignKey, RowAccess, Trigger};
 use catalog::{Catalog, SameName, Table, TableName};
@@ -37,17 +36,10 @@ impl Read<'_> {
                 // RETURNING shows the rows of the stand-in.
                 added.returning.is_none(),
             ),
-            StagedEffect::Changed
-                if self
-                    .tokens
-                    .first()
-                    .is_some_and(|t| is_word(self.text, *t, b"DELETE")) =>
-            {
-                (
-                    is_at("DELETE"),
-                    !staged.ignores && staged.targets.len() == 1,
-                )
-            }
+            StagedEffect::Changed if self.deletes() => (
+                is_at("DELETE"),
+                !staged.ignores && staged.targets.len() == 1,
+            ),
             StagedEffect::Changed => match &staged.row_by_row {
                 Some(rows) => (
                     is_at("UPDATE"),
