@@ -278,6 +278,19 @@ impl Named {
             || !catalog.tables.values().all(|t| is_ascii(&t.name))
     }
 
+    /// The same with some of its tables.
+    pub(crate) fn only(&self, catalog: &Catalog, keeps: impl Fn(&Table) -> bool) -> Self {
+        let mut out = Self {
+            tables: SmallVec::new(),
+            whole_view: None,
+            ..self.clone()
+        };
+        for table in self.tables.iter().filter(|t| keeps(t)) {
+            out.add(catalog, table);
+        }
+        out
+    }
+
     fn look_up(&mut self, catalog: &Catalog, database: &str, name: &str) {
         if let Some(table) = catalog.table(database, name) {
             self.add(catalog, table);

@@ -23,6 +23,7 @@ mod show;
 pub mod staged;
 mod temporary;
 mod through_view;
+mod unused_views;
 
 use self::ddl::DdlPlan;
 use crate::Refusal;
@@ -159,9 +160,17 @@ impl Planned {
     ) -> Self {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
-        let names = named(ctx.catalog, ctx.database, text, tokens);
-        let traits = traits_of(ctx, (text, tokens), &statement, &names, calls);
-        let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &names, traits);
+        let all = named(ctx.catalog, ctx.database, text, tokens);
+        let used = unused_views::without(ctx, (text, tokens), &statement, &all);
+        let traits = traits_of(
+            ctx,
+            (text, tokens),
+            &statement,
+            used.as_ref().unwrap_or(&all),
+            calls,
+        );
+        let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, traits);
+        let names = used.unwrap_or(all);
         let source = Read {
             ctx,
             text,

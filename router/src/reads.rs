@@ -169,7 +169,7 @@ impl<'t> OneTable<'t> {
 
 /// True if an UPDATE or DELETE of one table, without subqueries, finds its row by a whole unique key.
 pub(crate) fn changes_one_row(table: &Table, text: &[u8], tokens: &[Token]) -> bool {
-    let at = tokens.iter().position(|t| is_word(text, *t, b"WHERE"));
+    let at = sql::parse::top_level(tokens).find(|at| is_word(text, tokens[*at], b"WHERE"));
     at.is_some_and(|at| unique::has_whole_key(table, &equalities(text, &tokens[at + 1..])))
 }
 

@@ -4,7 +4,7 @@
 //! What views call counts too: their queries are in the catalog.
 
 use crate::analyze::unknown_call::{stored_call, unknown_call};
-use crate::names::{Named, named};
+use crate::names::{Named, has_column_list, named};
 use crate::plan::PlanContext;
 use crate::stored_function::StoredCalls;
 use catalog::TableId;
@@ -124,8 +124,13 @@ fn behind_target(text: &[u8], tokens: &[Token], names: &Named) -> usize {
         let mut tables = names.tables.iter();
         tables.any(|t| t.name.table.eq_ignore_ascii_case(&name))
     });
+    // A function may be named like the table: `INSERT INTO t SET a = t(1)`.
+    let is_target = |open: usize| {
+        let is_qualified = open > 2 && tokens[open - 2].kind == TokenKind::Op(Op::Dot);
+        has_column_list(text, tokens, open - if is_qualified { 3 } else { 1 })
+    };
     match (is_table, first) {
-        (true, Some(at)) => at,
+        (true, Some(at)) if is_target(at) => at,
         _ => 0,
     }
 }

@@ -60,6 +60,21 @@ UPDATE t SET v = (SELECT nothing FROM large)
 refused: UPDATE t SET v = (SELECT MAX(third) * 30000 FROM thirds)
 refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
 refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
+refused: UPDATE t SET v = 30000 * (SELECT third FROM thirds WHERE t_id = 3)
+refused: UPDATE t JOIN (SELECT * FROM thirds) d ON d.t_id = t.id + 1 SET v = third * 30000
+-- other statements lack those digits too
+CREATE TABLE fine (id INT NOT NULL PRIMARY KEY, d DECIMAL(20, 8)) COMMENT 'shard by hash(id)'
+CREATE VIEW means AS SELECT n, AVG(w) AS mean FROM o GROUP BY n
+refused: INSERT INTO fine SELECT t_id, third * 3 FROM thirds WHERE t_id = 3
+refused: INSERT INTO fine SELECT t_id, third FROM thirds WHERE t_id = 3
+refused: INSERT INTO fine SELECT * FROM thirds WHERE t_id = 3
+refused: INSERT INTO fine VALUES (9, (SELECT third FROM thirds WHERE t_id = 3))
+refused: CREATE TABLE made AS SELECT third * 3 AS one FROM thirds
+refused: DO @digits := (SELECT third FROM thirds WHERE t_id = 3), (SELECT COUNT(*) FROM t)
+INSERT INTO fine SELECT n, mean FROM means
+INSERT INTO fine SELECT DISTINCT t_id + 10, 1 FROM thirds
+INSERT INTO fine SELECT id + 20, 2 FROM r WHERE EXISTS (SELECT * FROM thirds WHERE t_id = x)
+SELECT * FROM fine ORDER BY id
 -- these change a view
 refused: UPDATE t JOIN large ON large.t_id = t.id SET w = 0
 refused: UPDATE t JOIN large ON large.t_id = t.id SET t.v = 0, large.w = 0

@@ -189,3 +189,76 @@ async fn a_change_reads_no_more_than_its_user_may() {
     assert!([1044, 1142].contains(&error_of(&mut c, upsert).await.0));
     assert_eq!(c.query::<u32, _>("SELECT v FROM t").await.unwrap(), [3, 3]);
 }
+
+#[tokio::test]
+async fn a_view_that_computes_with_the_quotients_of_another_is_not_rounded() {
+    let (mut c, _) = database().await;
+    let objects = [
+        "CREATE TABLE o (id INT PRIMARY KEY, w INT) SHARD BY HASH (id)",
+        "INSERT INTO o VALUES (1, 1), (2, 1), (3, 1)",
+        "CREATE VIEW thirds AS SELECT id, w / 3 AS third FROM o ORDER BY w",
+        "CREATE VIEW shown AS SELECT id, third FROM thirds",
+    ];
+    run(&mut c, &objects).await;
+    let shown = c.query::<String, _>("SELECT third FROM shown").await;
+    assert_eq!(shown.unwrap(), ["0.3333"; 3]);
+    // Each of these is computed from copies of the former.
+    for (name, query) in [
+        ("tripled", "SELECT third * 30000 AS n FROM shown"),
+        (
+            "starred",
+            "SELECT third * 30000 AS n FROM (SELECT * FROM thirds) d",
+        ),
+    ] {
+        let sql = format!("CREATE VIEW {name} AS {query}; SELECT 1 FROM {name}");
+        let mut results = Vec::new();
+        for statement in sql.split("; ") {
+            results.push(c.query_drop(statement).await);
+        }
+        let refused = results.into_iter().find_map(Result::err);
+        assert!(
+            refused.is_some_and(|e| e.to_string().contains("quotient")),
+            "{name}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_column_may_be_named_like_a_view() {
+    let (mut c, db) = database().await;
+    let objects = [
+        "CREATE TABLE t (id INT PRIMARY KEY, g INT) SHARD BY HASH (id)",
+        "INSERT INTO t VALUES (1, 1), (2, 1), (3, 1), (4, 1)",
+        "CREATE VIEW v AS SELECT g, COUNT(*) n FROM t GROUP BY g",
+    ];
+    run(&mut c, &objects).await;
+    // Whatever copied the view's rows with locks would wait for these.
+    let mut other = connect(shared().port).await;
+    run(
+        &mut other,
+        &[&format!("USE {db}"), "BEGIN", "UPDATE t SET g = 2"],
+    )
+    .await;
+    run(&mut c, &["SET innodb_lock_wait_timeout = 1"]).await;
+    for (o, rule) in [
+        ("one", ""),
+        ("every", "COMMENT 'shard by reference'"),
+        ("parted", "SHARD BY HASH (id)"),
+    ] {
+        let statements = [
+            format!("CREATE TABLE {o} (id INT PRIMARY KEY, v INT) {rule}"),
+            format!("INSERT INTO {o} (id, v) VALUES (1, 0), (2, 0), (3, 7)"),
+            format!("UPDATE {o} SET v = 1 WHERE id = 2"),
+            format!("DELETE FROM {o} WHERE id = 3 AND v = 7"),
+        ];
+        run(&mut c, &statements.each_ref().map(String::as_str)).await;
+        let rows = c.query::<u32, _>(format!("SELECT v FROM {o} ORDER BY id FOR UPDATE"));
+        assert_eq!(rows.await.unwrap(), [0, 1], "{o}");
+    }
+    run(&mut other, &["ROLLBACK"]).await;
+    run(&mut c, &["UPDATE one SET v = (SELECT n FROM v)"]).await;
+    assert_eq!(
+        c.query::<u32, _>("SELECT v FROM one").await.unwrap(),
+        [4, 4]
+    );
+}

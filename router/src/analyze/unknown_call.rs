@@ -174,28 +174,38 @@ fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
         kind,
         Some(TokenKind::Str | TokenKind::Param | TokenKind::Op(Op::RParen))
     );
-    let begins_query = || {
-        let inside = tokens.get(at + 2);
-        let words = [&b"SELECT"[..], b"WITH", b"VALUES"];
-        inside.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w)))
-    };
+    let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     match name.to_ascii_uppercase().as_str() {
         "COLUMNS" | "ESCAPE" | "AGAINST" => is_value,
         "ANALYSE" => word(&[b"PROCEDURE"]),
-        "LATERAL" => begins_query(),
-        "DO" => {
-            let has_query = tokens
-                .get(at + 2)
-                .is_some_and(|t| is_word(text, *t, b"SELECT"));
-            has_query || text[..tokens[at].start as usize].trim_ascii().is_empty()
+        // VALUES(column) is an argument.
+        "LATERAL" => {
+            is(at + 2, b"SELECT")
+                || is(at + 2, b"WITH")
+                || is(at + 2, b"VALUES") && is(at + 3, b"ROW")
         }
-        "JSON_TABLE" => {
-            let is_joined = word(&[b"FROM", b"JOIN", b"STRAIGHT_JOIN", b"LATERAL"]);
-            is_joined || crate::names::stands_for_table(text, tokens, at)
-        }
+        "DO" => is(at + 2, b"SELECT") || text[..tokens[at].start as usize].trim_ascii().is_empty(),
+        "JSON_TABLE" => has_path_and_columns(text, &tokens[at + 1..]),
         "OF" => word(&[b"AS", b"UPDATE", b"SHARE"]),
         _ => false,
     }
+}
+
+/// True for `(..., 'path' COLUMNS (`, which no list of arguments has. A call can stand behind FROM too.
+fn has_path_and_columns(text: &[u8], group: &[Token]) -> bool {
+    let mut depth = 0usize;
+    for three in group.windows(3) {
+        match three[0].kind {
+            TokenKind::Op(Op::LParen) => depth += 1,
+            TokenKind::Op(Op::RParen) if depth <= 1 => return false,
+            TokenKind::Op(Op::RParen) => depth -= 1,
+            TokenKind::Str if depth == 1 && is_word(text, three[1], b"COLUMNS") => {
+                return three[2].kind == TokenKind::Op(Op::LParen);
+            }
+            _ => {}
+        }
+    }
+    false
 }
 
 /// False for a word such as SQL_CACHE that does not stand behind SELECT: a function can be called that.
@@ -204,11 +214,14 @@ fn is_modifier_in_place(text: &[u8], tokens: &[Token], at: usize, name: &str) ->
     if !name.is_ascii() || !starts(name) {
         return true;
     }
-    let before = at.checked_sub(1).and_then(|i| tokens.get(i));
-    before.is_some_and(|t| {
-        let mut words = SELECT_MODIFIERS.iter().chain(&["SELECT"]);
-        words.any(|w| is_word(text, *t, w.as_bytes()))
-    })
+    // DISTINCT and ALL also stand in calls of aggregates.
+    let is_modifier = |t: &&Token| {
+        SELECT_MODIFIERS
+            .iter()
+            .any(|w| is_word(text, **t, w.as_bytes()))
+    };
+    let verb = tokens[..at].iter().rfind(|t| !is_modifier(t));
+    verb.is_some_and(|t| is_word(text, *t, b"SELECT"))
 }
 
 /// A function that is stored in a database or loaded, as far as one can tell.

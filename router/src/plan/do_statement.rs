@@ -1,7 +1,7 @@
 //! DO with subqueries on tables of several shards: on the shard that their keys lead to, or on copies.
 
 use super::forward::Together;
-use super::gather::Gather;
+use super::gather::{Gather, Selected};
 use super::{Access, Forward, Keyed, Plan, Read, Target};
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -73,6 +73,7 @@ impl Read<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_views(Some(a), &[], &why)?;
+        self.check_quotients(Some(a), Selected::Stored, &why)?;
         self.check_opened_once(None, &why)?;
         // What it assigns is taken over from the connection that it runs on.
         let traits = Traits {

@@ -10,17 +10,19 @@ mod locked_views;
 mod locking;
 pub mod opened_once;
 mod partition_clause;
+mod quotients;
 mod repeated_hour;
 mod route;
 pub mod schedule;
 pub mod searches;
 mod used;
 
+pub(super) use quotients::Selected;
 pub use route::{Copied, GatherRoute};
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Meaning, NamedColumn, Piece};
+use crate::analyze::block::Block;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
@@ -44,9 +46,6 @@ use used::UsedNames;
 
 /// Overrides sql_select_limit.
 pub(crate) const NO_LIMIT: &str = "LIMIT 18446744073709551615";
-
-const QUOTIENT: &str =
-    "it computes with a quotient of a view, which has more digits than copies of it";
 
 /// What is copied for a statement.
 #[derive(Debug, Clone)]
@@ -198,6 +197,7 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
         names: &names,
     };
     let why = "its rows go to a new table".to_string();
+    read.check_quotients(None, Selected::Shown, &why)?;
     read.copies(Vec::new(), None, why)
 }
 
@@ -209,10 +209,7 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        if analysis.is_some_and(|a| self.computes_with_quotients(a)) {
-            let block = QUOTIENT.to_string();
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
+        self.check_quotients(analysis, Selected::Shown, &why)?;
         self.check_opened_once(None, &why)?;
         // What it assigns is taken over from the connection that it runs on.
         let traits = Traits {
@@ -258,30 +255,6 @@ impl Read<'_> {
             && matches!(tables[..], [one] if has_window(&a.blocks[one.block]))
     }
 
-    /// True if a column that a view divides for is more than shown, or sorted by: it has digits that copies
-    /// lack.
-    fn computes_with_quotients(self, a: &Analysis<'_>) -> bool {
-        let is_quotient = |c: &NamedColumn<'_>| {
-            let Meaning::Instance(i) = c.meaning else {
-                return false;
-            };
-            let table = a.instances[i].table().filter(|t| t.is_view());
-            let column = table.zip(c.name.last());
-            let column = column.and_then(|(t, n)| t.definition.column(&n.value));
-            column.is_some_and(|c| c.data_type.starts_with("decimal"))
-                && table.is_some_and(|t| views::divides(self.ctx.catalog, t))
-        };
-        let outermost = |b: &Block<'_>| b.query == Some(0);
-        let shown = |b: &Block<'_>, p: &Piece<'_>| {
-            let mut items = (0..b.items.len()).filter_map(|n| b.value(n));
-            outermost(b) && p.plain_column().is_some() && items.any(|i| std::ptr::eq(i, p))
-        };
-        a.blocks.iter().any(|b| {
-            let mut pieces = b.pieces().into_iter();
-            pieces.any(|p| p.columns.iter().any(is_quotient) && !shown(b, p))
-        })
-    }
-
     /// The same for a statement that may lock the rows that are copied.
     pub(super) fn copies(
         self,
@@ -302,6 +275,7 @@ impl Read<'_> {
         let has = |word| {
             self.tokens
                 .iter()
+                .skip(sql::parse::verb_at(self.text, self.tokens))
                 .take(3)
                 .any(|t| is_word(self.text, *t, word))
         };

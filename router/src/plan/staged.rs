@@ -23,8 +23,8 @@ use crate::analyze::dml::{may_change, updates_key};
 use crate::analyze::instance::TableInstance;
 use crate::names::{Named, named};
 use crate::plan::forward::Together;
-use crate::plan::gather::GatherRoute;
 use crate::plan::gather::opened_once::reads_changed;
+use crate::plan::gather::{GatherRoute, Selected};
 use crate::plan::insert::columns_of_query;
 use crate::plan::{Access, Forward, Keyed, Plan, Read, Target};
 use crate::traits::{Traits, is_word};
@@ -456,6 +456,9 @@ impl Read<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_triggers(source, &staged)?;
+        // The analysis counts the tokens of the whole statement.
+        let names = source.names;
+        Read { names, ..self }.check_quotients(analysis, Selected::Stored, &why)?;
         let mut gather = source.copies(keyed, analysis, why)?;
         let changed = gather.tables.iter_mut();
         changed

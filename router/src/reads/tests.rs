@@ -176,3 +176,17 @@ fn the_keys_of_a_table_are_known_and_how_large_its_rows_are() {
         assert!(!needs(sql).unique, "{sql}");
     }
 }
+
+#[test]
+fn the_condition_of_a_subquery_names_no_row_that_changes() {
+    let catalog = catalog();
+    let table = catalog.table("shop", "people").unwrap();
+    let names_row = |sql: &str| {
+        let (mode, flavor) = (sql::LexMode::default(), sql::Flavor::default());
+        let lexed = sql::Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
+        changes_one_row(table, sql.as_bytes(), &lexed.tokens)
+    };
+    let update = "UPDATE people SET n = (SELECT n FROM v WHERE id = 1 AND part = 1 LIMIT 1)";
+    assert!(names_row(&format!("{update} WHERE id = 2 AND part = 1")));
+    assert!(!names_row(&format!("{update} WHERE n > 2")));
+}

@@ -24,4 +24,25 @@ async fn mysql_agrees_on_views_subqueries_and_triggers() {
         .unwrap();
     other.query_drop("USE newest").await.unwrap();
     rows_behind_views_are_the_newest_and_locked(&mut c, &mut other).await;
+    // A view that is not merged is locked behind WITH too, and subqueries know the names of a new row.
+    c.query_drop("BEGIN; SELECT * FROM o").await.unwrap();
+    other.query_drop("UPDATE o SET w = 5").await.unwrap();
+    let changes = [
+        "WITH c AS (SELECT SUM(w) AS s FROM grouped) UPDATE t SET v = (SELECT s FROM c)",
+        "COMMIT",
+        "INSERT INTO t VALUES (1, 2), (5, 9) AS new \
+         ON DUPLICATE KEY UPDATE v = new.v + (SELECT SUM(w) FROM o WHERE o.id <= new.v)",
+        "CREATE TABLE r (id INT PRIMARY KEY, x INT) COMMENT 'shard by reference'",
+        "INSERT INTO r VALUES (1, 100), (2, 200)",
+        "INSERT INTO t VALUES (2, 1), (3, 2) AS new (a, b) \
+         ON DUPLICATE KEY UPDATE v = a + (SELECT x FROM r WHERE r.id = b)",
+        "CREATE TRIGGER adds BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = NEW.v + 1000",
+        "WITH c AS (SELECT MAX(id) AS id FROM o) UPDATE t JOIN c ON t.id > c.id SET t.v = t.v",
+    ];
+    for sql in changes {
+        let done = c.query_drop(sql).await;
+        done.unwrap_or_else(|e| panic!("{sql}: {e}"));
+    }
+    let stored = c.query::<u32, _>("SELECT v FROM t ORDER BY id").await;
+    assert_eq!(stored.unwrap(), [12, 102, 203, 20, 1009]);
 }

@@ -2,7 +2,6 @@
 //! reads their newest versions. A locking clause does that only where the view is merged into the SELECT: of
 //! any other view a shard would send what the transaction's snapshot has. So these are computed from copies.
 
-use super::QUOTIENT;
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::dml::deletes_from_join;
@@ -15,15 +14,15 @@ use errors::ReadError;
 use std::sync::Arc;
 
 impl Read<'_> {
-    fn begins_with(self, verb: &[u8]) -> bool {
-        let first = self.tokens.first();
-        first.is_some_and(|t| is_word(self.text, *t, verb))
+    fn has_verb(self, verb: &[u8]) -> bool {
+        let own = self.tokens.get(sql::parse::verb_at(self.text, self.tokens));
+        own.is_some_and(|t| is_word(self.text, *t, verb))
     }
 
     pub(super) fn locks_through_views(self) -> bool {
         let mut tables = self.names.tables.iter();
-        self.begins_with(b"DO")
-            || (self.begins_with(b"UPDATE") || self.begins_with(b"DELETE"))
+        self.has_verb(b"DO")
+            || (self.has_verb(b"UPDATE") || self.has_verb(b"DELETE"))
                 && tables.any(|t| views::is_spread(self.ctx.catalog, t))
     }
 
@@ -48,7 +47,6 @@ impl Read<'_> {
         }
         let block = match analysis.filter(|_| self.locks_through_views()) {
             None => "it reads a view, and its syntax is not understood",
-            Some(a) if self.computes_with_quotients(a) || self.views_use_quotients() => QUOTIENT,
             Some(a) if self.may_be_prevented(a, targets) => {
                 "a subquery reads a table that changes by way of a view, for which servers have error 1443"
             }
@@ -56,13 +54,6 @@ impl Read<'_> {
         };
         let (why, block) = (why.to_string(), block.to_string());
         Err(ReadError::CannotGather { why, block }.into())
-    }
-
-    /// A view over others is computed from their copies.
-    fn views_use_quotients(self) -> bool {
-        let (catalog, named) = (self.ctx.catalog, self.names.tables.iter());
-        let mut behind = named.flat_map(|t| views::read_by(catalog, t));
-        behind.any(|t| t.is_view() && views::divides(catalog, &t))
     }
 
     /// A copy of a view is a table of its own, of which no server would object that it changes meanwhile.

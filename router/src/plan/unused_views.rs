@@ -1,0 +1,43 @@
+//! A column or alias may have the name of a view over several shards. Such a statement does not read the
+//! view, and is planned as if there were none.
+
+use super::PlanContext;
+use super::rows::body;
+use crate::analyze::Analysis;
+use crate::names::Named;
+use crate::traits::is_word;
+use crate::views;
+use catalog::Table;
+use sql::{Statement, Token};
+
+/// The names without views that certainly are no tables of the statement; `None` if it is as it was.
+pub(super) fn without(
+    ctx: PlanContext<'_>,
+    (text, tokens): (&[u8], &[Token]),
+    statement: &Statement,
+    names: &Named,
+) -> Option<Named> {
+    let is_spread = |t: &Table| views::is_spread(ctx.catalog, t);
+    if !names.tables.iter().any(|t| is_spread(t)) {
+        return None;
+    }
+    let begins_query = |t: &Token| is_word(text, *t, b"SELECT") || is_word(text, *t, b"TABLE");
+    match statement {
+        Statement::Insert(Some(insert)) if !tokens.iter().any(begins_query) => {
+            let is_filled = |t: &Table| t.name.table.eq_ignore_ascii_case(&insert.table.name);
+            Some(names.only(ctx.catalog, |t| !is_spread(t) || is_filled(t)))
+        }
+        Statement::Query | Statement::Update | Statement::Delete => {
+            let body = body(text, tokens);
+            let parsed = sql::parse::parse(text, body, ctx.mode).ok()?;
+            let a = Analysis::of(ctx, text, body, &parsed);
+            let is_used = |t: &Table| {
+                let mut used = a.instances.iter().filter_map(|i| i.table());
+                used.any(|u| u.id == t.id)
+            };
+            let is_certain = a.is_understood && a.doubt.is_none() && a.refusal.is_none();
+            is_certain.then(|| names.only(ctx.catalog, |t| !is_spread(t) || is_used(t)))
+        }
+        _ => None,
+    }
+}
