@@ -271,7 +271,9 @@ fn find(
         let qualified = i > 0 && is(i - 1, Op::Dot);
         let mut keywords = NO_CALLS.iter().chain(also);
         let keyword = !quoted && !qualified && keywords.any(|w| name.eq_ignore_ascii_case(w));
-        let keyword = keyword && is_modifier_in_place(text, tokens, i, &name);
+        // MySQL has dropped this modifier, so it is a name there even behind SELECT.
+        let is_dropped = !flavor.mariadb && name.eq_ignore_ascii_case("SQL_CACHE");
+        let keyword = keyword && !is_dropped && is_modifier_in_place(text, tokens, i, &name);
         let apart = needs_no_space(&name) && tokens[i + 1].start != t.end;
         let empty = is(i + 2, Op::RParen);
         let apart = apart || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));

@@ -62,7 +62,7 @@ fn reading_and_writing() {
         "select q.a from (select 1) as q (a), (select 2) r (b)",
         "select _ä from information_schema.tables",
         "select sql_no_cache (1), high_priority (a) from shop_t",
-        "select distinct high_priority sql_cache (1)",
+        "select distinct high_priority sql_no_cache (1)",
         "select * from shop_t a, lateral (values row(a.x)) b",
         "select 1 from dual",
         "select if (a, 1, 2), abs (a) from shop_t where a like 'x' escape ('|')",
@@ -223,4 +223,17 @@ fn structure() {
     assert!(may(&[("shop", "admin")], "drop database shop"));
     assert!(may(&[("*", "admin")], "create database other"));
     assert!(may(&[("*", "admin")], "select * from mysql.user"));
+}
+
+#[test]
+fn sql_cache_is_a_function_on_mysql() {
+    let text = b"select sql_cache(1)";
+    for mariadb in [true, false] {
+        let flavor = Flavor {
+            mariadb,
+            ..Flavor::default()
+        };
+        let lexed = Lexed::new(text, LexMode::default(), flavor).unwrap();
+        assert_eq!(stored_call(text, &lexed.tokens, flavor).is_none(), mariadb);
+    }
 }
