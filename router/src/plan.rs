@@ -162,21 +162,15 @@ impl Planned {
         let tokens = &lexed.tokens[..];
         let all = named(ctx.catalog, ctx.database, text, tokens);
         let used = unused_views::without(ctx, (text, tokens), &statement, &all);
-        let traits = traits_of(
-            ctx,
-            (text, tokens),
-            &statement,
-            used.as_ref().unwrap_or(&all),
-            calls,
-        );
+        let names = used.as_ref().unwrap_or(&all);
+        let traits = traits_of(ctx, (text, tokens), &statement, names, calls);
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, traits);
-        let names = used.unwrap_or(all);
         let source = Read {
             ctx,
             text,
             tokens,
             traits,
-            names: &names,
+            names,
         };
         let plan = match lexed.has_undecoded_names && names.may_mean_others(ctx.catalog, &statement)
         {
@@ -196,7 +190,7 @@ impl Planned {
         };
         let is_for_ids_alone =
             traits.gives_id && !traits.stored_code && !Traits::of(text, tokens).last_insert_id;
-        let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, &names));
+        let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, names));
         let view = crate::views::changed_through(source, &statement);
         let only_reads = matches!(
             (&statement, &view),
