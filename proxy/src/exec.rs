@@ -18,6 +18,7 @@ mod insert;
 mod isolation;
 pub(crate) mod kill;
 pub(crate) mod leased;
+mod lock_everywhere;
 pub(crate) mod lock_tables;
 pub(crate) mod merge;
 pub(crate) mod moving;
@@ -140,6 +141,7 @@ impl<'a> Run<'a> {
                 prepared: self.bound.is_some(),
                 locks_no_gaps: !isolation::locks_gaps(s),
                 explicit_ids: s.worker.shared.config.explicit_ids,
+                has_no_copies: false,
             },
         }
     }

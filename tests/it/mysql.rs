@@ -7,6 +7,7 @@ mod dump;
 mod guests;
 mod locks;
 mod on_copies;
+mod options;
 mod recovery;
 
 use crate::cluster::{connect, connect_as};

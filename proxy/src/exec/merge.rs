@@ -88,7 +88,11 @@ pub(super) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Re
             }
         }
     }
-    Ok(attempt(s, route, None, run).await?.0)
+    match attempt(s, route, None, run).await {
+        // Of a prepared statement a shard says so when it is sent, before there are answers to merge.
+        Err(Stop::Server(e)) if e.code == NOT_GROUPED => Ok(Merged::Unfit),
+        done => Ok(done?.0),
+    }
 }
 
 /// False if the session's numbers, texts or warnings are not written as the proxy writes them.
@@ -115,7 +119,8 @@ pub(super) async fn lock_first_rows(
     run: Run<'_>,
 ) -> Result<Option<Vec<(ShardId, String)>>, Stop> {
     let first = route.first_locked.as_ref();
-    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && !route.keys.is_empty()) else {
+    let has_order = !route.keys.is_empty() || run.plan.traits.skips_locked;
+    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && has_order) else {
         return Ok(None);
     };
     // Which of the rows that tie come first, a server with all of them says.

@@ -5,31 +5,23 @@
 //! read differently from MySQL is listed in [`Doubt`]; a statement with a doubt may be sent whole to
 //! a place that holds all its tables, but nothing is concluded from its conditions.
 
+mod change;
+mod doubt;
+mod share;
+
+pub use change::verb_at;
+pub use doubt::Doubt;
+
+use self::doubt::doubt;
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
+use change::{joining_commas, parser_order, target_stars};
 use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
-
-/// A reason not to trust the shape of a condition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
-    /// XOR, whose precedence the parser has wrong.
-    Xor,
-    /// := inside an expression.
-    Assignment,
-    /// Adjacent strings, which are one value.
-    AdjacentStrings,
-    /// BINARY or ! in front of an expression bind differently.
-    Prefix,
-    /// sql_mode=ORACLE or HIGH_NOT_PRECEDENCE-like grammar changes.
-    Grammar,
-    /// An alias that begins with a space, which servers take away.
-    Alias,
-}
 
 /// Limits that keep the recursive parser within its stack.
 const OPERATORS_MAX: usize = 5_000;
@@ -70,7 +62,7 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
     for i in parser_order(text, tokens) {
         let t = &tokens[i];
-        if is_modifier(text, tokens, i) || stars.contains(&i) {
+        if is_modifier(text, tokens, i) || stars.contains(&i) || share::fills(text, tokens, i) {
             continue;
         }
         if commas.contains(&i) {
@@ -104,25 +96,6 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
         ast: Box::new(ast),
         doubt: doubt(text, tokens, mode),
     })
-}
-
-/// The places of the tokens: the parser wants the RETURNING of a DELETE in front of ORDER BY and LIMIT.
-fn parser_order(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = usize> {
-    let is_clause = |i: usize, word: &[u8]| {
-        is_word(text, tokens, i, word) && tokens[i - 1].kind != TokenKind::Op(Op::Dot)
-    };
-    let moved = || {
-        let order =
-            top_level(tokens).find(|i| is_clause(*i, b"ORDER") || is_clause(*i, b"LIMIT"))?;
-        let returning = top_level(tokens).find(|i| *i > order && is_clause(*i, b"RETURNING"))?;
-        let end =
-            (returning..tokens.len()).find(|i| tokens[*i].kind == TokenKind::Op(Op::Semicolon));
-        Some((order, returning, end.unwrap_or(tokens.len())))
-    };
-    let moved = is_word(text, tokens, 0, b"DELETE").then(moved).flatten();
-    let (order, returning, end) = moved.unwrap_or_default();
-    let tail = (returning..end).chain(order..returning);
-    (0..order).chain(tail).chain(end..tokens.len())
 }
 
 /// Words behind SELECT that say how a server is to work, not what the rows are.
@@ -184,62 +157,6 @@ fn is_remainder(text: &[u8], tokens: &[Token], at: usize) -> bool {
         }
     }
     true
-}
-
-/// Commas between the tables of `UPDATE a, b SET`, which the parser knows as joins only; none beside a RIGHT
-/// JOIN, which binds closer than a comma.
-fn joining_commas(text: &[u8], tokens: &[Token]) -> Vec<usize> {
-    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
-    let verb = verb_at(text, tokens);
-    let Some(set) = top_level(tokens)
-        .find(|i| is(*i, b"SET"))
-        .filter(|_| is(verb, b"UPDATE"))
-    else {
-        return Vec::new();
-    };
-    if (verb..set).any(|i| is(i, b"RIGHT")) {
-        return Vec::new();
-    }
-    let comma = |i: &usize| *i > verb && tokens[*i].kind == TokenKind::Op(Op::Comma);
-    top_level(tokens)
-        .take_while(|i| *i < set)
-        .filter(comma)
-        .collect()
-}
-
-/// `.*` behind the targets of `DELETE a.* FROM` and `DELETE FROM a.* USING`.
-fn target_stars(text: &[u8], tokens: &[Token]) -> Vec<usize> {
-    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
-    let first = |w: &[u8]| top_level(tokens).find(|i| is(*i, w));
-    let verb = verb_at(text, tokens);
-    let Some(from) = first(b"FROM").filter(|_| is(verb, b"DELETE")) else {
-        return Vec::new();
-    };
-    let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
-    let condition = first(b"WHERE").unwrap_or(tokens.len());
-    let end = first(b"USING").filter(|u| *u < condition && is_targets_end(tokens, *u));
-    let dots = (verb..end.unwrap_or(from)).filter(|i| op(*i, Op::Dot) && op(i + 1, Op::Star));
-    dots.flat_map(|i| [i, i + 1]).collect()
-}
-
-/// False for the USING of a join, which has columns in parentheses.
-fn is_targets_end(tokens: &[Token], using: usize) -> bool {
-    tokens
-        .get(using + 1)
-        .is_none_or(|t| t.kind != TokenKind::Op(Op::LParen))
-}
-
-/// Where the verb of an UPDATE or DELETE stands: behind its WITH, if it has one. 0 for other statements.
-pub fn verb_at(text: &[u8], tokens: &[Token]) -> usize {
-    let is = |i: usize, w: &[u8]| is_word(text, tokens, i, w);
-    if !is(0, b"WITH") {
-        return 0;
-    }
-    let closing = top_level(tokens).filter(|i| tokens[*i].kind == TokenKind::Op(Op::RParen));
-    let mut behind = closing.map(|i| i + 1);
-    behind
-        .find(|i| is(*i, b"UPDATE") || is(*i, b"DELETE"))
-        .unwrap_or(0)
 }
 
 /// Tokens outside of parentheses.
@@ -340,24 +257,6 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
     Ok(())
 }
 
-fn doubt(text: &[u8], tokens: &[Token], mode: LexMode) -> Option<Doubt> {
-    if mode.foreign_grammar {
-        return Some(Doubt::Grammar);
-    }
-    for pair in tokens.windows(2) {
-        if pair.iter().all(|t| t.kind == TokenKind::Str) {
-            return Some(Doubt::AdjacentStrings);
-        }
-    }
-    tokens.iter().find_map(|t| match t.kind {
-        TokenKind::Op(Op::Assign) => Some(Doubt::Assignment),
-        TokenKind::Op(Op::Not) => Some(Doubt::Prefix),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"XOR") => Some(Doubt::Xor),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"BINARY") => Some(Doubt::Prefix),
-        _ => None,
-    })
-}
-
 /// Reserved words that the parser would take for columns, which they are beside a dot alone.
 fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     const VALUES: [&[u8]; 4] = [b"UTC_DATE", b"UTC_TIME", b"UTC_TIMESTAMP", b"CURRENT_USER"];
@@ -365,6 +264,9 @@ fn by_place(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     let is_op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
     if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
         return None;
+    }
+    if share::begins(text, tokens, at) {
+        return Some(Pt::make_keyword("FOR"));
     }
     let is_query = || (0..at).any(|i| is_word(text, tokens, i, b"SELECT"));
     if (is(b"UNIQUE") || is(b"DISTINCTROW")) && is_query() {
