@@ -161,7 +161,7 @@ async fn mysql_shards_answer_together() {
         ("several", compare::SEVERAL, 700),
         ("writes", compare::WRITES, 150),
         ("through_views", crate::views::THROUGH_VIEWS, 150),
-        ("with", include_str!("../compare/changes_with.sql"), 50),
+        ("ctes", include_str!("../compare/changes_with.sql"), 50),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
