@@ -244,7 +244,7 @@ fn is_behind_word_for_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
 }
 
 /// Index of the parenthesis that is open at an index.
-fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
+pub(crate) fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
     let mut depth = 0usize;
     for i in (0..at).rev() {
         match tokens.get(i)?.kind {
@@ -276,6 +276,19 @@ impl Named {
             || !on_one_shard
             || !catalog.databases.keys().all(|d| d.is_ascii())
             || !catalog.tables.values().all(|t| is_ascii(&t.name))
+    }
+
+    /// The same with some of its tables.
+    pub(crate) fn only(&self, catalog: &Catalog, keeps: impl Fn(&Table) -> bool) -> Self {
+        let mut out = Self {
+            tables: SmallVec::new(),
+            whole_view: None,
+            ..self.clone()
+        };
+        for table in self.tables.iter().filter(|t| keeps(t)) {
+            out.add(catalog, table);
+        }
+        out
     }
 
     fn look_up(&mut self, catalog: &Catalog, database: &str, name: &str) {

@@ -6,6 +6,7 @@
 
 mod by_proxy;
 pub mod ddl;
+mod do_statement;
 pub mod explain;
 pub mod filter;
 mod forward;
@@ -24,6 +25,7 @@ mod show;
 pub mod staged;
 mod temporary;
 mod through_view;
+mod unused_views;
 
 use self::ddl::DdlPlan;
 use crate::Refusal;
@@ -121,6 +123,8 @@ pub struct Planned {
     pub tables: SmallVec<[TableName; 2]>,
     /// The table whose rows it changes through a view of several shards.
     pub behind_view: Option<TableName>,
+    /// The views over several shards that an UPDATE or DELETE of other tables reads.
+    pub read_views: Vec<TableName>,
     /// True if the digest says all there is to say, so that the plan serves every text with it.
     pub is_cacheable: bool,
     /// Where and how a statement about another one (EXPLAIN, PREPARE) holds it; for those that look inside.
@@ -158,15 +162,17 @@ impl Planned {
     ) -> Self {
         let statement = classify(text, lexed, ctx.mode);
         let tokens = &lexed.tokens[..];
-        let names = named(ctx.catalog, ctx.database, text, tokens);
-        let traits = traits_of(ctx, (text, tokens), &statement, &names, calls);
-        let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &names, traits);
+        let all = named(ctx.catalog, ctx.database, text, tokens);
+        let used = unused_views::without(ctx, (text, tokens), &statement, &all);
+        let names = used.as_ref().unwrap_or(&all);
+        let traits = traits_of(ctx, (text, tokens), &statement, names, calls);
+        let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, traits);
         let source = Read {
             ctx,
             text,
             tokens,
             traits,
-            names: &names,
+            names,
         };
         let plan = match lexed.has_undecoded_names && names.may_mean_others(ctx.catalog, &statement)
         {
@@ -186,10 +192,17 @@ impl Planned {
         };
         let is_for_ids_alone =
             traits.gives_id && !traits.stored_code && !Traits::of(text, tokens).last_insert_id;
-        let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, &names));
-        let view = crate::views::changed_through(ctx, &statement, &names);
+        let given_ids = is_for_ids_alone.then(|| insert::GivenIds::of(&statement, names));
+        let view = crate::views::changed_through(source, &statement);
+        let only_reads = matches!(
+            (&statement, &view),
+            (Statement::Update | Statement::Delete, Ok(None))
+        );
+        let is_read = |t: &&Arc<Table>| only_reads && crate::views::is_spread(ctx.catalog, t);
+        let read_views = names.tables.iter().filter(is_read);
         Self {
             plan,
+            read_views: read_views.map(|t| t.name.clone()).collect(),
             behind_view: view.ok().flatten().map(|v| v.table.name.clone()),
             traits,
             given_ids: given_ids.unwrap_or_default(),

@@ -87,6 +87,12 @@ impl Batch {
         self
     }
 
+    /// It is full with one row.
+    pub fn of_one_row(mut self) -> Self {
+        self.rows_max = 1;
+        self
+    }
+
     /// True if [`Batch::is_full_for`] is to be asked before another row comes.
     pub fn may_be_full(&self) -> bool {
         // Of the statement's text and of its execution, neither is longer than this.

@@ -8,6 +8,7 @@ mod dump;
 mod guests;
 mod hints;
 mod locks;
+mod on_copies;
 mod options;
 mod recovery;
 mod variables;
@@ -163,11 +164,7 @@ async fn mysql_shards_answer_together() {
         ("several", compare::SEVERAL, 700),
         ("writes", compare::WRITES, 150),
         ("through_views", crate::views::THROUGH_VIEWS, 150),
-        (
-            "with_in_front",
-            include_str!("../compare/changes_with.sql"),
-            50,
-        ),
+        ("ctes", include_str!("../compare/changes_with.sql"), 50),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;

@@ -7,24 +7,28 @@ pub mod first_locked;
 pub mod free_rows;
 pub mod key_set;
 pub mod leading;
+mod locked_views;
 mod locking;
 pub mod opened_once;
 mod partition_clause;
+mod quotients;
 mod repeated_hour;
 mod route;
 pub mod schedule;
 pub mod searches;
 mod used;
 
+pub(super) use quotients::Selected;
 pub use route::{Copied, GatherRoute};
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Meaning, NamedColumn, Piece};
+use crate::analyze::block::Block;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
 use crate::names::named;
+use crate::plan::ddl::steps::shards_of;
 use crate::plan::lock_clause::TableLock;
 use crate::plan::{Keyed, PlanContext, Read};
 use crate::stored_function::StoredCalls;
@@ -82,6 +86,10 @@ pub struct GatherTable {
     partitions: Vec<TokenRange>,
     /// It is a view: its definition tells no columns.
     pub is_view: bool,
+    /// It is a view whose rows are locked on the shards, which takes one that they merge into the SELECT.
+    pub must_be_merged: bool,
+    /// Its rows are read with shared locks, though the statement has no such clause.
+    is_shared: bool,
     /// Shards compute columns while they are read, which the session's settings may change.
     pub has_computed_columns: bool,
     /// The statement reads its rows once, from first to last, and shows nothing of its keys.
@@ -174,6 +182,11 @@ impl Gather {
         })
     }
 
+    /// All rows are read with shared locks.
+    pub(super) fn share_all(&mut self) {
+        self.tables.iter_mut().for_each(|t| t.is_shared = true);
+    }
+
     fn selects_partitions(&self) -> bool {
         self.tables.iter().any(|t| !t.partitions.is_empty())
     }
@@ -191,6 +204,7 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
         names: &names,
     };
     let why = "its rows go to a new table".to_string();
+    read.check_quotients(None, Selected::Shown, &why)?;
     read.copies(Vec::new(), None, why)
 }
 
@@ -212,12 +226,7 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        if analysis.is_some_and(|a| self.computes_with_quotients(a)) {
-            let block =
-                "it computes with a quotient of a view, which has more digits than copies of it";
-            let block = block.to_string();
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
+        self.check_quotients(analysis, Selected::Shown, &why)?;
         self.check_opened_once(None, &why)?;
         // What it assigns is taken over from the connection that it runs on.
         let traits = Traits {
@@ -263,30 +272,6 @@ impl Read<'_> {
             && matches!(tables[..], [one] if has_window(&a.blocks[one.block]))
     }
 
-    /// True if a column that a view divides for is more than shown, or sorted by: it has digits that copies
-    /// lack.
-    fn computes_with_quotients(self, a: &Analysis<'_>) -> bool {
-        let is_quotient = |c: &NamedColumn<'_>| {
-            let Meaning::Instance(i) = c.meaning else {
-                return false;
-            };
-            let table = a.instances[i].table().filter(|t| t.is_view());
-            let column = table.zip(c.name.last());
-            let column = column.and_then(|(t, n)| t.definition.column(&n.value));
-            column.is_some_and(|c| c.data_type.starts_with("decimal"))
-                && table.is_some_and(|t| views::divides(self.ctx.catalog, t))
-        };
-        let outermost = |b: &Block<'_>| b.query == Some(0);
-        let shown = |b: &Block<'_>, p: &Piece<'_>| {
-            let mut items = (0..b.items.len()).filter_map(|n| b.value(n));
-            outermost(b) && p.plain_column().is_some() && items.any(|i| std::ptr::eq(i, p))
-        };
-        a.blocks.iter().any(|b| {
-            let mut pieces = b.pieces().into_iter();
-            pieces.any(|p| p.columns.iter().any(is_quotient) && !shown(b, p))
-        })
-    }
-
     /// The same for a statement that may lock the rows that are copied.
     pub(super) fn copies(
         self,
@@ -307,6 +292,7 @@ impl Read<'_> {
         let has = |word| {
             self.tokens
                 .iter()
+                .skip(sql::parse::verb_at(self.text, self.tokens))
                 .take(3)
                 .any(|t| is_word(self.text, *t, word))
         };
@@ -320,7 +306,7 @@ impl Read<'_> {
         let beyond_limit = traits.calc_found_rows || ignores;
         let mut tables: Vec<GatherTable> = Vec::new();
         for t in &names.tables {
-            if !views::is_of_several(self.ctx.catalog, t) {
+            if !self.is_computed(t) {
                 let uses = analysis.and_then(|a| Uses::of(a, &links, t, beyond_limit));
                 put(&mut tables, self.copy(t, &keyed, uses, columns.clone()));
             }
@@ -406,6 +392,8 @@ impl Read<'_> {
             name: t.name.clone(),
             columns,
             is_view: t.is_view(),
+            must_be_merged: t.is_view() && self.locks_through_views(),
+            is_shared: false,
             needs_no_key: false,
             as_bytes: AsBytes::in_any_zone(t),
             partitions: Vec::new(),
@@ -430,11 +418,11 @@ impl Read<'_> {
     /// Adds what a view needs, and the view behind it, if no shard can answer for it.
     fn compute(self, view: &Arc<Table>, tables: &mut Vec<GatherTable>) {
         let catalog = self.ctx.catalog;
-        if !views::is_of_several(catalog, view) {
+        if !self.is_computed(view) {
             return;
         }
         let mut needed = Vec::new();
-        views::needed(catalog, view, &mut needed);
+        views::needed(catalog, view, &|t| self.is_computed(t), &mut needed);
         let columns = Vec::new();
         needed.push(Needed {
             table: view.clone(),
@@ -443,10 +431,11 @@ impl Read<'_> {
         for Needed { table, columns } in needed {
             let mut copied = self.copy(&table, &[], None, Some(UsedNames::of(columns)));
             let query = table.definition.view.as_ref();
-            if let (Some(query), Placement::View(home)) = (query, &table.placement)
-                && views::is_of_several(catalog, &table)
+            if let (Some(query), Some(home)) = (query, shards_of(catalog, &table).first())
+                && self.is_computed(&table)
             {
                 copied.rows = Rows::Computed(query.clone(), *home);
+                copied.must_be_merged = false;
                 copied.columns = None;
             }
             put(tables, copied);

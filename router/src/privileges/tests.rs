@@ -62,6 +62,8 @@ fn reading_and_writing() {
         "select q.a from (select 1) as q (a), (select 2) r (b)",
         "select _ä from information_schema.tables",
         "select sql_no_cache (1), high_priority (a) from shop_t",
+        "select distinct high_priority sql_no_cache (1)",
+        "select * from shop_t a, lateral (values row(a.x)) b",
         "select 1 from dual",
         "select if (a, 1, 2), abs (a) from shop_t where a like 'x' escape ('|')",
         "select * from shop_t a, lateral (select a.x) b",
@@ -104,6 +106,12 @@ fn reading_and_writing() {
         "select max (1)",
         "select 1 in (now (1), 2)",
         "select columns(1), escape(2)",
+        "select lateral(values(a)) from shop_t",
+        "select max(distinct sql_cache(1))",
+        "select sum(all sql_no_cache(1))",
+        "select straight_join json_table(1)",
+        "select trim('x' from json_table(1))",
+        "select trim('x' from json_table((select 1 from json_table('1', '$' columns (a int path '$')) j)))",
         "do shop.f()",
         "lock tables shop_t read",
         "set global max_connections = 1",
@@ -215,4 +223,17 @@ fn structure() {
     assert!(may(&[("shop", "admin")], "drop database shop"));
     assert!(may(&[("*", "admin")], "create database other"));
     assert!(may(&[("*", "admin")], "select * from mysql.user"));
+}
+
+#[test]
+fn sql_cache_is_a_function_on_mysql() {
+    let text = b"select sql_cache(1)";
+    for mariadb in [true, false] {
+        let flavor = Flavor {
+            mariadb,
+            ..Flavor::default()
+        };
+        let lexed = Lexed::new(text, LexMode::default(), flavor).unwrap();
+        assert_eq!(stored_call(text, &lexed.tokens, flavor).is_none(), mariadb);
+    }
 }

@@ -132,6 +132,7 @@ pub(in crate::exec) fn target_of(
     staged: &Staged,
 ) -> Result<TargetShadow, Stop> {
     let change = match staged.effect {
+        StagedEffect::Changed if staged.row_by_row.is_some() => TargetUse::UpdateInTurns,
         StagedEffect::Changed => TargetUse::Update,
         StagedEffect::Added(_) => TargetUse::Insert,
     };
@@ -205,6 +206,12 @@ async fn shadow_of(
     };
     if rows.iter().any(is_outdated) {
         let why = "a column has become JSON, or ceased to be, since the view was made (ALTER VIEW renews it)";
+        return Err(no_stand_in(name, why.to_string()));
+    }
+    let merges = async |conn: &mut ServerConn| conn.merges_view(name, flavor.mariadb).await;
+    if table.must_be_merged && !conn.only_reading(merges).await? {
+        let why = "the rows behind this view cannot be locked through it (ALGORITHM = TEMPTABLE, on MySQL \
+                   also an outer join); name its tables in the statement";
         return Err(no_stand_in(name, why.to_string()));
     }
     let may_be_json = |row: &&Vec<String>| {

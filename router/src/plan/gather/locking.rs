@@ -83,8 +83,8 @@ impl Read<'_> {
     fn behind_computed_views(self) -> Vec<TableName> {
         let (catalog, mut needed) = (self.ctx.catalog, Vec::new());
         for view in &self.names.tables {
-            if views::is_of_several(catalog, view) {
-                views::needed(catalog, view, &mut needed);
+            if self.is_computed(view) {
+                views::needed(catalog, view, &|t| self.is_computed(t), &mut needed);
             }
         }
         needed.iter().map(|n| n.table.name.clone()).collect()

@@ -1,0 +1,48 @@
+//! Writes on copies that read views, have subqueries or run triggers, on MySQL.
+
+use super::{MySql, shard};
+use crate::cluster::{connect, connect_as};
+use crate::configured::{Configured, Server};
+use crate::logins::{PASSWORD, users};
+use crate::on_copies::{corpora_agree, rows_behind_views_are_the_newest_and_locked};
+use mysql_async::prelude::Queryable;
+
+#[tokio::test]
+async fn mysql_agrees_on_views_subqueries_and_triggers() {
+    let dir = crate::folder::Folder::new("mysql-on-copies");
+    let mut servers = Vec::new();
+    for _ in 0..3 {
+        servers.push(MySql::start(&dir, &[]).await);
+    }
+    let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
+    let proxy = Configured::start("mysql-on-copies-proxy", &shards, &users());
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    corpora_agree(&mut c, &mut connect(servers[2].port).await, false).await;
+    let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
+    c.query_drop("CREATE DATABASE newest; USE newest")
+        .await
+        .unwrap();
+    other.query_drop("USE newest").await.unwrap();
+    rows_behind_views_are_the_newest_and_locked(&mut c, &mut other).await;
+    // A view that is not merged is locked behind WITH too, and subqueries know the names of a new row.
+    c.query_drop("BEGIN; SELECT * FROM o").await.unwrap();
+    other.query_drop("UPDATE o SET w = 5").await.unwrap();
+    let changes = [
+        "WITH c AS (SELECT SUM(w) AS s FROM grouped) UPDATE t SET v = (SELECT s FROM c)",
+        "COMMIT",
+        "INSERT INTO t VALUES (1, 2), (5, 9) AS new \
+         ON DUPLICATE KEY UPDATE v = new.v + (SELECT SUM(w) FROM o WHERE o.id <= new.v)",
+        "CREATE TABLE r (id INT PRIMARY KEY, x INT) COMMENT 'shard by reference'",
+        "INSERT INTO r VALUES (1, 100), (2, 200)",
+        "INSERT INTO t VALUES (2, 1), (3, 2) AS new (a, b) \
+         ON DUPLICATE KEY UPDATE v = a + (SELECT x FROM r WHERE r.id = b)",
+        "CREATE TRIGGER adds BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = NEW.v + 1000",
+        "WITH c AS (SELECT MAX(id) AS id FROM o) UPDATE t JOIN c ON t.id > c.id SET t.v = t.v",
+    ];
+    for sql in changes {
+        let done = c.query_drop(sql).await;
+        done.unwrap_or_else(|e| panic!("{sql}: {e}"));
+    }
+    let stored = c.query::<u32, _>("SELECT v FROM t ORDER BY id").await;
+    assert_eq!(stored.unwrap(), [12, 102, 203, 20, 1009]);
+}
