@@ -110,8 +110,12 @@ async fn no_view_is_made_of_tables_that_move() {
 /// A server keeps megabytes for a statement of thousands of parameters.
 #[tokio::test]
 async fn copies_leave_no_statements_behind() {
-    let (mut c, _) = database().await;
+    // The count is of whole servers: no other test may use them.
+    let cluster = Cluster::start("left-statements", 2, &[]);
+    let mut c = connect(cluster.port).await;
     for sql in [
+        "CREATE DATABASE d",
+        "USE d",
         "CREATE TABLE a (id INT PRIMARY KEY, v INT, KEY (v)) SHARD BY HASH (id)",
         "INSERT INTO a SELECT seq, seq % 13 FROM seq_1_to_20000",
     ] {
@@ -130,8 +134,9 @@ async fn copies_leave_no_statements_behind() {
         let (_, count): (String, u64) = c.query_first(prepared).await.unwrap().unwrap();
         seen.push(count);
     }
-    // Other tests prepare some too.
-    assert!(seen.windows(2).any(|w| w[1] < w[0] + 3), "{seen:?}");
+    // One left by each query would be three more a round. Those of the last may not be closed yet.
+    assert!(seen.iter().any(|count| *count < 3), "{seen:?}");
+    cluster.stop();
 }
 
 /// A statement that one shard knows already and another refuses to prepare is an error of the statement, not
