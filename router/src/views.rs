@@ -5,7 +5,10 @@
 //! A view that needs rows together (groups, an order, a join off the key) is on one shard only by its
 //! definition; what it shows is computed from copies, wherever a statement names it.
 
+mod lost;
 pub(crate) mod updatable;
+
+pub(crate) use lost::Lost;
 
 use self::updatable::UpdatableView;
 use crate::Refusal;

@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
 /// Each with a statement that takes two numbers, and the table that shows what it did.
-const CORPORA: [(&str, &str, &str); 3] = [
+const CORPORA: [(&str, &str, &str); 4] = [
     (
         "reading_views",
         include_str!("../compare/reading_views.sql"),
@@ -23,6 +23,11 @@ const CORPORA: [(&str, &str, &str); 3] = [
         "updates_with_triggers",
         include_str!("../compare/updates_with_triggers.sql"),
         "UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
+    ),
+    (
+        "view_values",
+        include_str!("../compare/view_values.sql"),
+        "UPDATE t JOIN parts USING (id) SET g = parts.d + ? WHERE id < ?",
     ),
 ];
 

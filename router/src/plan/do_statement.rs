@@ -73,7 +73,7 @@ impl Read<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_views(Some(a), &[], &why)?;
-        self.check_quotients(Some(a), Selected::Stored, &why)?;
+        self.check_view_values(Some(a), Selected::Stored, &why)?;
         self.check_opened_once(None, &why)?;
         // What it assigns is taken over from the connection that it runs on.
         let traits = Traits {

@@ -11,15 +11,15 @@ mod locked_views;
 mod locking;
 pub mod opened_once;
 mod partition_clause;
-mod quotients;
 mod repeated_hour;
 mod route;
 pub mod schedule;
 pub mod searches;
 mod used;
+mod view_values;
 
-pub(super) use quotients::Selected;
 pub use route::{Copied, GatherRoute};
+pub(super) use view_values::Selected;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -204,7 +204,7 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
         names: &names,
     };
     let why = "its rows go to a new table".to_string();
-    read.check_quotients(None, Selected::Shown, &why)?;
+    read.check_view_values(None, Selected::Shown, &why)?;
     read.copies(Vec::new(), None, why)
 }
 
@@ -226,7 +226,7 @@ impl Read<'_> {
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        self.check_quotients(analysis, Selected::Shown, &why)?;
+        self.check_view_values(analysis, Selected::Shown, &why)?;
         self.check_opened_once(None, &why)?;
         // What it assigns is taken over from the connection that it runs on.
         let traits = Traits {

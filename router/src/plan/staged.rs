@@ -464,7 +464,7 @@ impl Read<'_> {
         self.check_triggers(source, &staged)?;
         // The analysis counts the tokens of the whole statement.
         let names = source.names;
-        Read { names, ..self }.check_quotients(analysis, Selected::Stored, &why)?;
+        Read { names, ..self }.check_view_values(analysis, Selected::Stored, &why)?;
         let mut gather = source.copies(keyed, analysis, why)?;
         let changed = gather.tables.iter_mut();
         changed

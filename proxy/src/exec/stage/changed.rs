@@ -8,8 +8,9 @@ use crate::exec::gather::scratch::Scratch;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::session::{Session, Stop};
-use catalog::{Catalog, SameName, Table};
+use catalog::{Catalog, Placement, SameName, Table};
 use errors::WriteError;
+use router::args::ParamRef;
 use router::plan::staged::{ChangeOrder, Changing, RowStatement, Staged, TargetShadow};
 use shard::{Batch, StreamEnd};
 use sql::insert::InsertVerb;
@@ -251,9 +252,13 @@ impl Changes<'_, '_> {
                     self.rows_left -= 1;
                     self.put(DELETE, old).await?;
                 }
-                (Fate::Changed, false) => self.put(REWRITE, new).await?,
+                (Fate::Changed, false) => {
+                    self.observe_id(old, new).await?;
+                    self.put(REWRITE, new).await?;
+                }
                 (Fate::Moved, false) => {
                     self.judge.check(old, new, self.explicit_ids)?;
+                    self.observe_id(old, new).await?;
                     self.moves = true;
                     self.put(DELETE, old).await?;
                 }
@@ -264,6 +269,23 @@ impl Changes<'_, '_> {
             Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
             _ => Ok(()),
         }
+    }
+
+    /// Later ids lie above one that a row is given, as on one server.
+    async fn observe_id(&self, old: &[Cell<'_>], new: &[Cell<'_>]) -> Result<(), Stop> {
+        let table = self.judge.table;
+        // The counter of a single table is its server's.
+        let is_single = matches!(table.placement, Placement::Single(_));
+        let id = table.auto_increment.as_ref().filter(|_| !is_single);
+        let at = id.and_then(|id| self.judge.place(&id.column));
+        let given = at.filter(|i| old[*i].1 != new[*i].1).map(|i| new[i]);
+        if let Some(ParamRef::Int(id)) =
+            given.map(|(column, value)| ParamRef::of_cell(column, value))
+            && let Ok(id) = u64::try_from(id)
+        {
+            self.writer.worker().ids.observe(table.id, id).await?;
+        }
+        Ok(())
     }
 
     async fn put(&mut self, kind: usize, row: &[Cell<'_>]) -> Result<(), Stop> {
