@@ -32,6 +32,11 @@ area! {
         "CREATE TABLE ... SELECT cannot fill {table} on several shards with foreign keys or with parameters; \
          create it, then INSERT the rows";
 
+    /// The statement would run with an account that has rows wherever its user has `ddl`.
+    SelectBeyondRights = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE TABLE ... SELECT cannot use views or stored functions for a user who has `ddl` without \
+         `read` and `write` in some database; create the table, then INSERT the rows";
+
     /// The columns of such a table are found by way of a temporary one, which cannot have partitions.
     SelectIntoPartitioned { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "CREATE TABLE ... SELECT over several shards cannot give {table} a PARTITION BY; create it, then \

@@ -59,6 +59,14 @@ const OWN_VARIABLES: [&str; 3] = [
     "shardwright_undoing",
 ];
 
+/// True if a server may take a variable for this one: MySQL ignores accents, and blanks at the end.
+fn may_be_spelled(known: &str, name: &str) -> bool {
+    let is_accented = |c: char| matches!(c, '\u{C0}'..='\u{24F}' | '\u{1E00}'..='\u{212B}');
+    let name = name.trim_end_matches(' ');
+    let mut pairs = name.chars().zip(known.chars());
+    name.chars().count() == known.len() && pairs.all(|(c, k)| c == k || is_accented(c))
+}
+
 /// What will be done with a statement.
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant)] // nearly all plans are the large one
@@ -448,7 +456,11 @@ impl Read<'_> {
                     let name = String::from_utf8_lossy(written).into_owned();
                     return Err(SettingError::VariableName { name });
                 }
-                Some(own) if OWN_VARIABLES.contains(&own.as_str()) => {
+                Some(own)
+                    if OWN_VARIABLES
+                        .iter()
+                        .any(|known| may_be_spelled(known, &own)) =>
+                {
                     let variable = format!("@{own}");
                     return Err(SettingError::UnknownOwnVariable { variable });
                 }

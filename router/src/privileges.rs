@@ -246,7 +246,8 @@ impl Reader<'_> {
     /// UPDATE and DELETE: to write in the tables that they change, and to read in all others. What comes
     /// back to the client is read, too.
     fn change(&mut self) {
-        let cursor = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let mut cursor = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        cursor.index = sql::parse::verb_at(self.text, self.tokens);
         let targets = targets::of(cursor);
         let Some(targets) = targets.filter(|_| !self.shows_rows()) else {
             self.rows(Right::Write);
@@ -286,6 +287,7 @@ impl Reader<'_> {
         };
         let mut tokens = self.tokens.iter().enumerate();
         self.names.tables.len() > 1
+            || self.has("WITH")
             || self.has("WHERE")
             || self.has("ORDER")
             || tokens.any(|(at, t)| gives(t) && !is_plain(at))
@@ -545,7 +547,12 @@ impl Reader<'_> {
             Ddl::DropView { views, .. } => {
                 views.iter().for_each(|v| self.named_in(v, Right::Ddl));
             }
-            Ddl::Maintain(tables) => tables.iter().for_each(|t| self.named_in(t, Right::Write)),
+            Ddl::Maintain(tables) => {
+                let first = self.tokens.first();
+                let reads = first.is_some_and(|t| is_word(self.text, *t, b"CHECKSUM"));
+                let right = if reads { Right::Read } else { Right::Write };
+                tables.iter().for_each(|t| self.named_in(t, right));
+            }
         }
     }
 

@@ -244,6 +244,18 @@ impl Definition<'_> {
                 (self.is_word(i.start, "PRIMARY"), names)
             })
             .collect();
+        // A table needs a visible column, and rows count.
+        let is_visible =
+            |i: &&Range<usize>| !(i.start + 1..i.end).any(|t| self.is_word(t, "INVISIBLE"));
+        let visible = items
+            .iter()
+            .filter(|i| self.is_column(i))
+            .filter(is_visible);
+        let visible: Vec<String> = visible.filter_map(|i| self.name(i.start)).collect();
+        let primary = keys.iter().filter(|k| k.0).flat_map(|k| &k.1);
+        if !kept.iter().chain(primary).any(|c| visible.contains(c)) {
+            kept.extend(visible.into_iter().next());
+        }
         loop {
             let before = kept.len();
             for (primary, names) in &keys {
@@ -254,10 +266,6 @@ impl Definition<'_> {
             if kept.len() == before {
                 break;
             }
-        }
-        // A table needs a column, and rows count.
-        if kept.is_empty() {
-            kept.extend(columns.into_iter().next());
         }
         kept
     }

@@ -35,6 +35,8 @@ pub struct Batch {
     width: usize,
     /// How a row is written, if not as a list of its values; these stand with OR between them.
     row: Option<String>,
+    /// See [`Self::assigning`].
+    assigned: Vec<String>,
     rows: usize,
     rows_max: usize,
     params: ParamList,
@@ -67,6 +69,7 @@ impl Batch {
             tail,
             width,
             row: None,
+            assigned: Vec::new(),
             rows: 0,
             rows_max: (PARAMS_MAX / width.max(1)).max(1),
             params: ParamList::default(),
@@ -87,8 +90,10 @@ impl Batch {
         self
     }
 
-    /// It is full with one row.
-    pub fn of_one_row(mut self) -> Self {
+    /// The first values are assigned to these quoted columns, in front of the condition. It is full with one
+    /// row.
+    pub fn assigning(mut self, columns: &[String]) -> Self {
+        self.assigned = columns.to_vec();
         self.rows_max = 1;
         self
     }
@@ -163,7 +168,7 @@ impl Batch {
 
     /// The rows as a statement has them.
     fn rows_text(&self) -> String {
-        if let Some(condition) = &self.row {
+        if let Some(condition) = self.row.as_ref().filter(|_| self.assigned.is_empty()) {
             return vec![&**condition; self.rows].join(" OR ");
         }
         if self.width == 0 {
@@ -172,6 +177,11 @@ impl Batch {
         let mut values = vec!["?"; self.values];
         for (n, sql) in &self.expressions {
             values[*n] = sql;
+        }
+        if let Some(condition) = &self.row {
+            let pairs = self.assigned.iter().zip(values);
+            let sets = Vec::from_iter(pairs.map(|(column, value)| format!("{column} = {value}")));
+            return format!("{} WHERE {condition}", sets.join(", "));
         }
         let rows = values.chunks(self.width);
         Vec::from_iter(rows.map(|row| format!("({})", row.join(",")))).join(",")

@@ -318,3 +318,39 @@ async fn nobody_is_taken_for_the_proxies_account() {
     assert!(user.unwrap().starts_with("root@"));
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
+
+/// The account for structure has the rows wherever its user may change tables.
+#[tokio::test]
+async fn a_new_table_is_not_filled_with_the_rights_for_structure() {
+    let mut root = connect(shared().port).await;
+    let mut c = attacker(&mut root, "builder", "CREATE, ALTER, DROP").await;
+    let objects = [
+        "CREATE TABLE builder_b.secrets (id INT PRIMARY KEY)",
+        "INSERT INTO builder_b.secrets VALUES (1)",
+        "CREATE SQL SECURITY INVOKER VIEW builder.shown AS SELECT id FROM builder_b.secrets",
+        "CREATE FUNCTION builder.counted () RETURNS INT READS SQL DATA SQL SECURITY INVOKER \
+         RETURN (SELECT COUNT(*) FROM builder_b.secrets)",
+    ];
+    run(&mut root, &objects).await;
+    for query in ["SELECT * FROM shown", "SELECT counted() AS n"] {
+        for head in ["CREATE TABLE", "CREATE TABLE IF NOT EXISTS"] {
+            error_of(&mut c, &format!("{head} taken AS {query}")).await;
+            assert_eq!(error_of(&mut c, "SELECT * FROM taken").await.0, 1146);
+        }
+    }
+    run(&mut c, &["CREATE TABLE plain AS SELECT 1 AS n"]).await;
+}
+
+#[tokio::test]
+async fn a_reader_gets_checksums_and_no_variables_of_the_proxy() {
+    let mut root = connect(shared().port).await;
+    let mut c = attacker(&mut root, "summer", "SELECT").await;
+    let table = "CREATE TABLE summer_b.t (id INT PRIMARY KEY) SHARD BY HASH (id)";
+    run(&mut root, &[table]).await;
+    run(&mut c, &["CHECKSUM TABLE summer_b.t"]).await;
+    assert_eq!(error_of(&mut c, "OPTIMIZE TABLE summer_b.t").await.0, 1142);
+    let (own, _) = error_of(&mut c, "SET @shardwright_gid = 7").await;
+    for spelled in ["@sh\u{e1}rdwright_gid", "@`shardwright_gid `"] {
+        assert_eq!(error_of(&mut c, &format!("SET {spelled} = 7")).await.0, own);
+    }
+}

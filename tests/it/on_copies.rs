@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
 /// Each with a statement that takes two numbers, and the table that shows what it did.
-const CORPORA: [(&str, &str, &str); 4] = [
+const CORPORA: [(&str, &str, &str); 5] = [
     (
         "reading_views",
         include_str!("../compare/reading_views.sql"),
@@ -28,6 +28,11 @@ const CORPORA: [(&str, &str, &str); 4] = [
         "view_values",
         include_str!("../compare/view_values.sql"),
         "UPDATE t JOIN parts USING (id) SET g = parts.d + ? WHERE id < ?",
+    ),
+    (
+        "side_effects",
+        include_str!("../compare/side_effects.sql"),
+        "UPDATE t SET v = v + ? ORDER BY id LIMIT ?",
     ),
 ];
 

@@ -33,6 +33,7 @@ impl Change<'_> {
                 AlterAction::ForeignKey(key) => {
                     self.check_foreign_key(&name, &entry.placement, key)?
                 }
+                AlterAction::Ids { column, .. } => self.check_numbered(&entry, column).await?,
                 AlterAction::RenameTo(to) => renamed = Some(self.full_name(to)?),
                 _ => {}
             }

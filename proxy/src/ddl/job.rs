@@ -7,6 +7,7 @@ use crate::exec::row_numbers;
 use crate::exec::write::add_info;
 use crate::session::Stop;
 use crate::session::diagnostics::Diagnostics;
+use catalog::Placement;
 use catalog::job::Effect;
 use catalog::{
     Catalog, Command, JobId, JobKind, NewJob, NewJobKind, Rejected, ShardId, ShardProgress,
@@ -254,7 +255,12 @@ impl Change<'_> {
         self.name_shard_of_rows(job, shard, &mut answer);
         if let Ok(said) = &mut answer {
             let on_database = job.objects.iter().any(|o| o.table.is_empty());
-            self.note_ddl_ok(said, (on_database, job.has_begun()), sql);
+            let is_reference = |o| {
+                self.find(o)
+                    .is_some_and(|t| t.placement == Placement::Reference)
+            };
+            let once = on_database || job.objects.iter().all(is_reference);
+            self.note_ddl_ok(said, (once, job.has_begun()), sql);
         }
         let progress = progress_of(job, i, &answer);
         if progress != ShardProgress::Done {
@@ -281,8 +287,8 @@ impl Change<'_> {
         }
     }
 
-    /// Rows and texts of the shards add up, but a database is one object on however many shards. All warn of
-    /// the same; of names that are not there the job knows itself.
+    /// Rows and texts of the shards add up, but a database or a reference table is one object on however many
+    /// shards. All warn of the same; of names that are not there the job knows itself.
     fn note_ddl_ok(
         &mut self,
         (ok, warnings): &mut (OkPacket, Diagnostics),

@@ -26,9 +26,12 @@ struct Maintained {
 
 /// Each shard does it in turn for the tables that it has; the client gets what one server says of a table.
 pub(super) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> Done {
-    transaction::commit_all(s).await?;
     let first = run.lexed.tokens.first();
     let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
+    // It only reads: one server ends no transaction for it.
+    if !checksum {
+        transaction::commit_all(s).await?;
+    }
     let tables = names.iter().map(|name| match missing_database(name, run) {
         Some(database) if checksum => Ok(Maintained::missing(database, name)),
         _ => maintained(s, name, run),

@@ -9,6 +9,7 @@ use crate::session::Stop;
 use crate::session::settings::is_on;
 use crate::session::waiting::unless_ended;
 use catalog::{ShardId, Table, TableName};
+use errors::DdlError;
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
 
@@ -28,14 +29,44 @@ const OF_ROWS: [&str; 9] = [
     "AS",
 ];
 
-pub(super) fn depends_on_rows(run: Run<'_>) -> bool {
-    run.lexed.tokens.iter().any(|t| {
-        let is = |w: &&str| router::traits::is_word(run.text, *t, w.as_bytes());
-        OF_ROWS.iter().any(is)
-    })
+pub(super) fn depends_on_rows(table: &Table, actions: &[AlterAction], run: Run<'_>) -> bool {
+    let has = |word: &str| {
+        let mut tokens = run.lexed.tokens.iter();
+        tokens.any(|t| router::traits::is_word(run.text, *t, word.as_bytes()))
+    };
+    // A unique key that loses a column stays one of the others.
+    let keys = &table.definition.unique_keys;
+    let is_part = |a: &AlterAction| match a {
+        AlterAction::Column(c) => keys.iter().any(|k| k.has(c) || !k.partial.is_empty()),
+        _ => false,
+    };
+    OF_ROWS.into_iter().any(has) || has("DROP") && actions.iter().any(is_part)
 }
 
 impl Change<'_> {
+    /// Refuses to make a column AUTO_INCREMENT where each shard would number rows by itself.
+    pub(super) async fn check_numbered(&self, table: &Table, column: &str) -> Result<(), Stop> {
+        let shards = self.shards_of(table);
+        let known = table.definition.column(column);
+        // The rows of such a column keep their values; of one that is not there, a server has the error.
+        if shards.len() < 2 || known.is_none_or(|c| c.auto_increment) {
+            return Ok(());
+        }
+        for shard in shards {
+            let asked = async {
+                let mut conn = self.connect_strongest(shard).await?;
+                let zero_is_value = self.client.settings.zero_is_value;
+                conn.has_unnumbered((&table.name, column), zero_is_value)
+                    .await
+            };
+            if unless_ended(&self.worker, self.io, &self.client.info, asked).await?? {
+                let table = table.name.to_string();
+                return Err(DdlError::NewIds { table }.into());
+            }
+        }
+        Ok(())
+    }
+
     /// Puts the first shard whose rows forbid the statement in front of the others.
     pub(super) async fn refusing_first(
         &mut self,
@@ -57,7 +88,7 @@ impl Change<'_> {
             })
             .collect();
         for shard in shards {
-            let tried = self.refuses(shard, table, &keys, run);
+            let tried = self.refuses(shard, table, (&keys, actions), run);
             match unless_ended(&self.worker, self.io, &self.client.info, tried).await {
                 Ok(Ok(true)) => {
                     job.put_first(shard);
@@ -81,7 +112,7 @@ impl Change<'_> {
         &self,
         shard: ShardId,
         table: &Table,
-        keys: &[&ForeignKeyClause],
+        (keys, actions): (&[&ForeignKeyClause], &[AlterAction]),
         run: Run<'_>,
     ) -> Result<bool, ShardError> {
         let checked = self.client.settings.all.get("foreign_key_checks");
@@ -98,7 +129,7 @@ impl Change<'_> {
                 }
             }
         }
-        if !depends_on_rows(run) {
+        if !depends_on_rows(table, actions, run) {
             return Ok(false);
         }
         // The client's own text runs with its user's rights alone.

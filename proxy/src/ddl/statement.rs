@@ -10,6 +10,7 @@ use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table};
 use errors::{DdlError, WriteError};
 use router::Plan;
+use router::analyze::unknown_call::stored_calls;
 use router::names::{Common, named};
 use router::plan::Pin;
 use sql::ddl::{CreateTable, Ddl};
@@ -81,12 +82,28 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
         let made = Box::pin(from_session::run(s, t, home, run)).await;
         return made.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
     }
+    if matches!(ddl, Ddl::CreateTable(t) if t.selects) {
+        check_reach(s, run)?;
+    }
     let mut change = Change::of(s);
     let is_select = |t: &sql::Token| router::traits::is_word(run.text, *t, b"SELECT");
     change.has_query = matches!(ddl, Ddl::CreateTable(_)) && run.lexed.tokens.iter().any(is_select);
     change.run(ddl, run).await?;
     let Change { ok, notes, .. } = change;
     Ok(answer(s, ok, notes, run))
+}
+
+/// The query of CREATE TABLE ... SELECT runs with the account for structure, which has the rows wherever its
+/// user has `ddl`. Through a view or a function it could reach some that the user has no right to.
+fn check_reach(s: &Session, run: Run<'_>) -> Result<(), Stop> {
+    let database = s.client.database.name();
+    let names = named(run.catalog, database, run.text, &run.lexed.tokens);
+    let mut calls = stored_calls(run.text, &run.lexed.tokens, s.worker.flavor.get());
+    let is_indirect = calls.next().is_some() || names.tables.iter().any(|t| t.is_view());
+    match is_indirect && !s.client.rights(run.catalog).has_rows_of_its_structure() {
+        true => Err(DdlError::SelectBeyondRights.into()),
+        false => Ok(()),
+    }
 }
 
 /// Errors of a server that cannot read a statement: 4161 is MariaDB's for a type that it does not know.

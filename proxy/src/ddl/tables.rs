@@ -38,14 +38,52 @@ fn in_order_of_dropping(
     Ok(order)
 }
 
+/// MySQL drops all tables or none, in whatever order they refer to each other. So one that a table which
+/// stays refers to is tried first, and the others go behind those that refer to them.
+fn refused_first(catalog: &catalog::Catalog, mut left: Vec<TableName>) -> Vec<TableName> {
+    let children = |name: &TableName| referring(catalog, std::slice::from_ref(name));
+    let is_held = |name: &TableName| children(name).iter().any(|c| !left.contains(c));
+    let mut order: Vec<TableName> = left.iter().filter(|n| is_held(n)).cloned().collect();
+    left.retain(|name| !order.contains(name));
+    while !left.is_empty() {
+        let is_free = |name: &TableName| {
+            children(name)
+                .iter()
+                .all(|c| c == name || !left.contains(c))
+        };
+        let next = left.iter().position(is_free).unwrap_or(0);
+        order.push(left.remove(next));
+    }
+    order
+}
+
 impl Change<'_> {
+    /// MySQL drops nothing if one of several names is no table.
+    fn check_all_there(&self, names: &[TableName], if_exists: bool) -> Result<(), Stop> {
+        let is_missing = |name: &&TableName| self.find(name).is_none_or(|t| t.is_view());
+        let missing: Vec<String> = names
+            .iter()
+            .filter(is_missing)
+            .map(|n| n.to_string())
+            .collect();
+        if if_exists || names.len() < 2 || missing.is_empty() {
+            return Ok(());
+        }
+        let tables = missing.join(",");
+        Err(NameError::UnknownTables { tables }.into())
+    }
+
     pub(super) async fn drop_tables(
         &mut self,
         tables: &[ObjectName],
         if_exists: bool,
     ) -> Result<(), Stop> {
         let names = tables.iter().map(|t| self.full_name(t));
-        let names: Vec<TableName> = names.collect::<Result<_, _>>()?;
+        let mut names: Vec<TableName> = names.collect::<Result<_, _>>()?;
+        if !self.worker.flavor.get().mariadb {
+            self.check_all_there(&names, if_exists)?;
+            names = refused_first(&self.worker.catalog(), names);
+        }
         let (mut missing, mut view) = (Vec::new(), None);
         for name in in_order_of_dropping(&self.worker.catalog(), names)? {
             let Some(entry) = self.find(&name) else {

@@ -39,7 +39,9 @@ pub(super) fn stands_still(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<b
         };
         let shards = change.shards_of(&table);
         // No other connection can try it on copies first, and it must not stay done on some shards.
-        if shards.len() > 1 && (depends_on_rows(run) || actions.iter().any(names_other)) {
+        if shards.len() > 1
+            && (depends_on_rows(&table, actions, run) || actions.iter().any(names_other))
+        {
             return Err(DdlError::UnderLocks.into());
         }
         shards

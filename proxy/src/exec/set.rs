@@ -102,9 +102,9 @@ fn next_transaction(
     if s.branches.in_transaction() {
         return Err(SettingError::InTransaction.into());
     }
-    s.branches.next = Some(shard::NextTransaction {
-        isolation,
-        read_only,
-    });
+    // What it does not name stays as an earlier one has said.
+    let next = s.branches.next.get_or_insert_default();
+    next.isolation = isolation.or(next.isolation.take());
+    next.read_only = read_only.or(next.read_only);
     Ok(())
 }

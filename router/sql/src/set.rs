@@ -54,6 +54,8 @@ pub struct Assignment {
     pub value: Range<usize>,
     /// What they are.
     pub kind: SetValueKind,
+    /// It is written `@@name`: of a transaction's characteristics, that means those of the next one.
+    pub is_unscoped: bool,
 }
 
 /// A SET statement.
@@ -125,6 +127,7 @@ fn constant(target: SetTarget) -> Assignment {
         target,
         value: 0..0,
         kind: SetValueKind::Constant,
+        is_unscoped: false,
     }
 }
 
@@ -188,6 +191,8 @@ fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
         };
         return Some(Some(constant(SetTarget::CharacterSet(charset))));
     }
+    let first = c.peek()?;
+    let is_unscoped = first.kind == TokenKind::SysVar && !c.bytes(first).contains(&b'.');
     let Some(target) = target(c)? else {
         return Some(None);
     };
@@ -196,6 +201,7 @@ fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
         target,
         value,
         kind,
+        is_unscoped,
     }))
 }
 

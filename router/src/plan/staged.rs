@@ -2,6 +2,7 @@
 //! use, and what it changed there is then changed on the shards.
 
 mod changing;
+mod foreign_actions;
 mod one_search;
 mod order;
 mod row_by_row;
@@ -255,6 +256,7 @@ impl Read<'_> {
             })?;
         }
         self.check_views(analysis, &staged.targets, why)?;
+        self.check_foreign_actions(analysis, &staged.targets, why)?;
         let again = !self.traits.non_deterministic && !self.has_word(b"SELECT");
         if !staged.returning || again {
             return self.check_reads(staged, analysis, why);

@@ -151,6 +151,11 @@ fn writing_alone() {
     ] {
         assert!(may(&write, sql), "{sql}");
     }
+    let with =
+        "with c as (select * from bank.bank_t) update shop_t join c using (a) set shop_t.b = 1";
+    assert!(may(&[("shop", "read,write"), ("bank", "read")], with));
+    assert!(!may(&[("shop", "read"), ("bank", "read,write")], with));
+    assert!(!may(&[("shop", "read,write")], with));
     for sql in [
         "select * from shop_t for update",
         // As on a server: which rows there are, and errors about values, tell what they have.

@@ -33,6 +33,21 @@ impl ServerConn {
         Ok(!self.rows_of(&sql).await?.is_empty())
     }
 
+    /// True if a row would get a number when `column` becomes AUTO_INCREMENT.
+    pub async fn has_unnumbered(
+        &mut self,
+        (table, column): (&TableName, &str),
+        zero_is_value: bool,
+    ) -> Result<bool, ShardError> {
+        let (table, column) = (table.quoted(), quote_name(column));
+        let zero = match zero_is_value {
+            true => String::new(),
+            false => format!(" OR ROUND({column}) = 0"),
+        };
+        let sql = format!("SELECT 1 FROM {table} WHERE {column} IS NULL{zero} LIMIT 1");
+        Ok(!self.rows_of(&sql).await?.is_empty())
+    }
+
     /// Puts a copy in front of the table on this connection, which must end with it; false if the table has
     /// more than `bytes_max`, or the copy would be written to the binary log.
     pub async fn hide_by_copy(

@@ -4,10 +4,66 @@
 use crate::exec::{Run, default_shard, leased};
 use crate::session::settings::is_on;
 use crate::session::{Session, Stop};
+use errors::SettingError;
 use shard::Settings;
+use sql::set::{Assignment, SetTarget};
 
 const ISOLATION: [&str; 2] = ["tx_isolation", "transaction_isolation"];
 const READ_ONLY: [&str; 2] = ["tx_read_only", "transaction_read_only"];
+
+/// The variable, if an assignment is to one of a transaction's characteristics.
+fn characteristic(a: &Assignment) -> Option<&str> {
+    let SetTarget::Session(name) = &a.target else {
+        return None;
+    };
+    Some(name.as_str()).filter(|n| ISOLATION.contains(n) || READ_ONLY.contains(n))
+}
+
+/// Moves what is for the next transaction alone out of the new settings. What is set for the session
+/// replaces what was said of the next one.
+pub(super) fn take_next(
+    s: &mut Session,
+    list: &[Assignment],
+    after: &mut Settings,
+) -> Result<(), Stop> {
+    if s.branches.in_transaction() {
+        let is_for_next = |a: &Assignment| a.is_unscoped && characteristic(a).is_some();
+        return match list.iter().any(is_for_next) {
+            true => Err(SettingError::InTransaction.into()),
+            false => Ok(()),
+        };
+    }
+    let (mut next, set) = (s.branches.next.take().unwrap_or_default(), after.clone());
+    for a in list {
+        if let SetTarget::Transaction {
+            isolation,
+            read_only,
+            ..
+        } = &a.target
+        {
+            next.isolation = next.isolation.filter(|_| isolation.is_none());
+            next.read_only = next.read_only.filter(|_| read_only.is_none());
+        }
+        let Some(name) = characteristic(a) else {
+            continue;
+        };
+        let value = set.get(name).filter(|_| a.is_unscoped);
+        match ISOLATION.contains(&name) {
+            true => next.isolation = value.map(level_of),
+            false => next.read_only = value.map(is_on),
+        }
+        if a.is_unscoped {
+            after.restore(name, &s.client.settings.all);
+        }
+    }
+    s.branches.next = Some(next).filter(|next| *next != Default::default());
+    Ok(())
+}
+
+/// A level as SET TRANSACTION writes it.
+fn level_of(value: &str) -> String {
+    value.trim_matches('\'').replace('-', " ")
+}
 
 /// Before the session takes new settings: notes what its open transaction goes on with.
 pub(super) async fn keep(s: &mut Session, after: &Settings, run: Run<'_>) -> Result<(), Stop> {
@@ -25,7 +81,7 @@ pub(super) async fn keep(s: &mut Session, after: &Settings, run: Run<'_>) -> Res
             Some(level) => level.to_string(),
             None => of_server(s, name, run).await?,
         };
-        next.isolation = Some(level.trim_matches('\'').replace('-', " "));
+        next.isolation = Some(level_of(&level));
     }
     if let Some(name) = changed(READ_ONLY).filter(|_| next.read_only.is_none()) {
         next.read_only = Some(before.get(name).is_some_and(is_on));

@@ -66,6 +66,7 @@ pub(super) async fn run(
         settings.set(name, value);
     }
     check_size(&settings)?;
+    characteristics::take_next(s, list, &mut settings)?;
     characteristics::keep(s, &settings, run).await?;
     s.client.settings.put(&s.worker, settings);
     Ok(conditions)

@@ -20,8 +20,10 @@ fn batch_of(statement: &RowStatement) -> Batch {
         statement.width,
     );
     match &statement.condition {
-        Some(condition) if statement.is_for_one_row => batch.of_conditions(condition).of_one_row(),
-        Some(condition) => batch.of_conditions(condition),
+        Some(condition) if statement.assigned.is_empty() => batch.of_conditions(condition),
+        Some(condition) => batch
+            .of_conditions(condition)
+            .assigning(&statement.assigned),
         None => batch,
     }
 }

@@ -43,6 +43,13 @@ pub enum AlterAction {
     UniqueKey(Vec<String>),
     /// ADD of an AUTO_INCREMENT column, which numbers the rows that are there.
     NewIds,
+    /// MODIFY or CHANGE of a column to an AUTO_INCREMENT one, which numbers the rows that have no value.
+    Ids {
+        /// Its name so far.
+        column: String,
+        /// Its name from now on.
+        name: String,
+    },
     /// RENAME TO.
     RenameTo(ObjectName),
     /// ADD FOREIGN KEY.
@@ -124,7 +131,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         .map(AlterAction::ForeignKey)
         .collect();
     out.extend(unique_keys(c, end).into_iter().map(AlterAction::UniqueKey));
-    out.extend(new_ids(c, end));
+    out.extend(new_ids(c, end).or_else(|| ids(c, end)));
     if c.eat_one(&["DROP", "MODIFY", "CHANGE", "ALTER"]).is_some() {
         let key = [
             "INDEX",
@@ -237,6 +244,14 @@ fn new_ids(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
         adds = c.next().is_some();
     }
     None
+}
+
+fn ids(start: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    let mut c = start;
+    let column = defined_column(&mut c).filter(|_| !start.is_word("ADD"))?;
+    let name = c.at(c.index - 1).name()?;
+    let is_said = (c.index..end).any(|i| c.at(i).is_word("AUTO_INCREMENT"));
+    (is_said || is_serial(start, end)).then_some(AlterAction::Ids { column, name })
 }
 
 /// The whole columns of each UNIQUE or PRIMARY KEY within an action that adds or changes something.

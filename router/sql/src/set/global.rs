@@ -32,6 +32,7 @@ fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
         }
         let target = SetTarget::Session(name);
         out.push(Assignment {
+            is_unscoped: false,
             target,
             value,
             kind,

@@ -29,7 +29,7 @@ pub fn check_alter(
     for action in actions {
         let refused = match action {
             AlterAction::Column(column) => {
-                check_column(table, column, has(b"AUTO_INCREMENT"))?;
+                check_column(table, column, actions)?;
                 continue;
             }
             AlterAction::UniqueKey(columns) => {
@@ -91,17 +91,22 @@ pub fn check_unique(table: &Table, columns: &[String]) -> Result<(), Refusal> {
 
 /// A column of the sharding key stays as it is; one whose values are unique because the proxies give them
 /// stays one of ids, and one that triggers use does not become one.
-fn check_column(table: &Table, column: &str, says_ids: bool) -> Result<(), Refusal> {
+fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<(), Refusal> {
     let Some(sharding) = table.sharding() else {
         return Ok(());
     };
+    let as_ids = actions.iter().find_map(|a| match a {
+        AlterAction::Ids { column: c, name } if c.is_name(column) => Some(name),
+        _ => None,
+    });
+    let stays = as_ids.is_some_and(|name| name.is_name(column));
     let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
     let used = table.definition.triggers.iter().find(|t| t.uses_id(column));
     let is_key = sharding.key_index(column).is_some();
     let (table, column) = (table.name.to_string(), column.to_string());
     let refused = match used {
-        _ if is_id && !says_ids => DdlError::IdColumn { table, column },
-        Some(t) if says_ids => {
+        _ if is_id && !stays => DdlError::IdColumn { table, column },
+        Some(t) if as_ids.is_some() => {
             let trigger = t.name.clone();
             let why = RuleObstacle::TriggerUsesId { trigger, column };
             DdlError::TriggerApart { table, why }

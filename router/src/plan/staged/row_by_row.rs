@@ -97,17 +97,12 @@ impl RowByRow {
 
     /// Changes one row; it takes what was assigned, then the primary key.
     pub fn statement(&self, one: &Changing) -> RowStatement {
-        let sets = self
-            .assigned
-            .iter()
-            .map(|c| format!("{} = ?", quote_name(c)));
-        let (table, sets) = (one.table.name.quoted(), Vec::from_iter(sets).join(", "));
         RowStatement {
-            head: format!("UPDATE {table} SET {sets} WHERE ").into_bytes(),
+            head: format!("UPDATE {} SET ", one.table.name.quoted()).into_bytes(),
             tail: Vec::new(),
             width: self.assigned.len() + one.target.primary.len(),
             condition: Some(equals_key(one)),
-            is_for_one_row: true,
+            assigned: self.assigned.iter().map(|c| quote_name(c)).collect(),
         }
     }
 }

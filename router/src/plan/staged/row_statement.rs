@@ -17,8 +17,9 @@ pub struct RowStatement {
     pub width: usize,
     /// The condition that each row is, if they are no list of values.
     pub condition: Option<String>,
-    /// Each row has a statement of its own.
-    pub is_for_one_row: bool,
+    /// Quoted columns that get the first values, between `head` and the WHERE of the condition. If there are
+    /// any, each row has a statement of its own.
+    pub assigned: Vec<String>,
 }
 
 impl RowStatement {
@@ -32,7 +33,7 @@ impl RowStatement {
             tail,
             width: columns.len(),
             condition: None,
-            is_for_one_row: false,
+            assigned: Vec::new(),
         }
     }
 
@@ -64,7 +65,7 @@ impl RowStatement {
             tail: tail.into_bytes(),
             width: primary.len(),
             condition,
-            is_for_one_row: false,
+            assigned: Vec::new(),
         }
     }
 }

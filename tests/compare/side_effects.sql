@@ -1,0 +1,72 @@
+-- What statements do beside their rows: to transactions, to rows that refer to them, and when they fail.
+CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
+INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+-- CHECKSUM TABLE sees the transaction, and does not end it.
+BEGIN
+UPDATE t SET v = 15
+CHECKSUM TABLE t
+ROLLBACK
+SELECT * FROM t ORDER BY id
+-- Each kind of server knows one of these names.
+SET @@tx_read_only = 1
+SET @@transaction_read_only = 1
+BEGIN
+INSERT INTO t VALUES (5, 5)
+SET @@tx_read_only = 0
+SET @@transaction_read_only = 0
+COMMIT
+INSERT INTO t VALUES (6, 6)
+SET TRANSACTION READ ONLY
+SET TRANSACTION ISOLATION LEVEL READ COMMITTED
+BEGIN
+INSERT INTO t VALUES (7, 7)
+COMMIT
+SET TRANSACTION READ ONLY
+SET SESSION TRANSACTION READ WRITE
+INSERT INTO t VALUES (8, 8)
+-- Rows that refer to those that go.
+CREATE TABLE tree (id INT NOT NULL PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES tree (id) ON DELETE SET NULL) COMMENT 'shard by reference'
+CREATE TABLE leaf (k INT NOT NULL PRIMARY KEY, tree_id INT, FOREIGN KEY (tree_id) REFERENCES tree (id) ON DELETE SET NULL) COMMENT 'shard by hash(k)'
+INSERT INTO tree VALUES (1, NULL), (2, 1), (3, 2), (4, NULL)
+INSERT INTO leaf VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+refused: DELETE FROM tree WHERE up IS NOT NULL AND id IN (SELECT id FROM t)
+refused: DELETE FROM tree WHERE (SELECT COUNT(tree_id) FROM leaf WHERE leaf.k >= tree.id - 9) > 3
+DELETE FROM tree WHERE EXISTS (SELECT 1 FROM leaf WHERE tree.id = leaf.tree_id AND leaf.k = 4)
+SELECT * FROM leaf ORDER BY k
+ALTER TABLE tree ADD n INT, ALGORITHM = COPY
+-- Documents keep their types on the way through triggers.
+CREATE TABLE docs (id INT NOT NULL PRIMARY KEY, j JSON, n INT) COMMENT 'shard by hash(id)'
+INSERT INTO docs VALUES (1, JSON_OBJECT('a', 12345678901234567890.50, 'd', DATE '2024-01-01'), 0), (2, NULL, 0), (3, NULL, 0)
+CREATE TRIGGER counts BEFORE UPDATE ON docs FOR EACH ROW SET NEW.n = OLD.n + 1
+UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
+SELECT j, n, JSON_TYPE(JSON_EXTRACT(j, '$.d')) AS kind FROM docs WHERE id = 1
+-- A change of structure that is refused has done nothing.
+CREATE TABLE ids (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL) COMMENT 'shard by hash(k)'
+refused: ALTER TABLE ids CHANGE id other INT NOT NULL AUTO_INCREMENT
+refused: ALTER TABLE ids MODIFY id BIGINT NOT NULL, AUTO_INCREMENT = 100
+ALTER TABLE ids CHANGE id ID BIGINT NOT NULL AUTO_INCREMENT
+INSERT INTO ids (k) VALUES (1)
+CREATE TABLE numbered (k INT NOT NULL, n INT, KEY (n)) COMMENT 'shard by hash(k)'
+INSERT INTO numbered VALUES (1, NULL), (2, 0), (3, 3), (4, 4)
+refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+UPDATE numbered SET n = 1 WHERE k = 1
+refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+UPDATE numbered SET n = 2 WHERE k = 2
+ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+CREATE TABLE pairs (k INT NOT NULL, a INT, UNIQUE KEY k (k, a)) COMMENT 'shard by hash(k)'
+INSERT INTO pairs VALUES (1, 1), (2, 1), (3, 1), (3, 2)
+ALTER TABLE pairs DROP a
+SELECT * FROM pairs ORDER BY 1, 2
+DELETE FROM pairs WHERE k = 3
+INSERT INTO pairs VALUES (1, 2)
+ALTER TABLE pairs DROP a
+SELECT * FROM pairs ORDER BY 1, 2
+DROP TABLE pairs, nowhere
+SHOW TABLES LIKE 'pairs'
+DROP TABLE numbered, tree
+SHOW TABLES LIKE 'numbered'
+DROP TABLE tree, leaf
+SHOW TABLES LIKE 'tree'
+-- A copy needs a column that is visible.
+CREATE TABLE hidden (id INT NOT NULL DEFAULT 1 INVISIBLE PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
+SELECT COUNT(*) FROM hidden JOIN t
