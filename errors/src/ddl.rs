@@ -77,6 +77,11 @@ area! {
         "{column} of {table} is unique over the shards because the proxies give its AUTO_INCREMENT values; \
          it can be changed to another AUTO_INCREMENT column of its name only";
 
+    /// Ids that do not fit would be cut, on different shards to the same value.
+    IdsMayBeCut { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "{column} of {table} is unique over the shards, and no shard sees the values of the others; change \
+         it without IGNORE, and with STRICT_TRANS_TABLES in sql_mode";
+
     /// Grants have a meaning for it.
     DatabaseName { why: String } = ER_WRONG_DB_NAME, Mistake, No:
         "Incorrect database name: {why}";
@@ -99,7 +104,8 @@ area! {
 
     /// Rows would change their table on one shard only.
     ExchangePartition { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: EXCHANGE and CONVERT PARTITION move rows between tables; copy the rows";
+        "ALTER TABLE {table}: EXCHANGE and CONVERT PARTITION move rows between tables, which works \
+         only for EXCHANGE with two single tables of one shard; copy the rows";
 
     /// A transaction has the table on one of its shards.
     StillLocked = ER_LOCK_WAIT_TIMEOUT, Aborted, Statement:

@@ -60,6 +60,9 @@ area! {
     /// DROP VIEW of names that the catalog does not have, over MariaDB. MySQL says it as of tables.
     UnknownViews { views: String } = ER_UNKNOWN_VIEW, Mistake, No: "Unknown VIEW: '{views}'";
 
+    /// DROP TABLE or DROP VIEW that has a name twice.
+    NamedTwice { table: String } = ER_NONUNIQ_TABLE, Mistake, No: "Not unique table/alias: '{table}'";
+
     /// DROP TABLE of a view.
     IsView { view: String } = ER_IT_IS_A_VIEW, Mistake, No: "'{view}' is a view; use DROP VIEW";
 

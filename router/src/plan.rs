@@ -21,6 +21,7 @@ mod reference_locks;
 mod rows;
 mod server;
 mod set;
+pub mod shared_subqueries;
 mod show;
 pub mod staged;
 mod temporary;

@@ -67,6 +67,39 @@ DROP TABLE numbered, tree
 SHOW TABLES LIKE 'numbered'
 DROP TABLE tree, leaf
 SHOW TABLES LIKE 'tree'
+CREATE VIEW shown AS SELECT id FROM t
+DROP TABLE ids, ids
+DROP VIEW shown, shown
+DROP TABLE IF EXISTS docs, shown
+SHOW TABLES LIKE 'docs'
+DROP VIEW shown, nowhere
+SHOW TABLES LIKE 'shown'
+refused: ALTER TABLE ids ENGINE = InnoDB COMMENT = 'shard by hash(id)'
+SET sql_mode = ''
+refused: ALTER TABLE ids MODIFY id TINYINT NOT NULL AUTO_INCREMENT
+SET sql_mode = DEFAULT
+BEGIN
+DELETE FROM ids
+CREATE TABLE unread (a CHAR(1) CHARSET nope)
+ROLLBACK
+SELECT k FROM ids
+CREATE TABLE codes (id INT NOT NULL PRIMARY KEY) COMMENT 'shard by reference'
+CREATE TABLE coded (a INT, CONSTRAINT coded_a FOREIGN KEY (a) REFERENCES codes (id)) COMMENT 'shard by single on s2'
+INSERT INTO codes VALUES (1)
+TRUNCATE codes
+DROP TABLE codes
+SELECT id FROM codes
+CREATE TABLE parted (id INT NOT NULL PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100))
+refused: ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE t
+CREATE TABLE whole (id INT NOT NULL PRIMARY KEY, v INT)
+ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE whole
+-- Whichever shard has the row that forbids it.
+CREATE TABLE texts (k INT NOT NULL PRIMARY KEY, a INT, s VARCHAR(9), FULLTEXT (s)) COMMENT 'shard by hash(k)'
+INSERT INTO texts VALUES (1, NULL, 'a'), (3, 1, 'b')
+same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
+UPDATE texts SET a = IF(k = 1, 1, NULL)
+same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
+SELECT * FROM texts ORDER BY k
 -- A copy needs a column that is visible.
 CREATE TABLE hidden (id INT NOT NULL DEFAULT 1 INVISIBLE PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 SELECT COUNT(*) FROM hidden JOIN t

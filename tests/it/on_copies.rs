@@ -44,7 +44,7 @@ async fn run(c: &mut Conn, list: &[&str]) {
 }
 
 /// Runs the corpora as texts, then prepared. Only lines behind `refused: ` may be refused, and must be; those
-/// behind `MariaDB: ` are errors on MySQL.
+/// behind `MariaDB: ` are errors on MySQL, and those behind `same code: ` errors with other texts.
 pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
     let mut different = Vec::new();
     for (prepared, (name, corpus, with_values)) in [false, true]
@@ -59,6 +59,11 @@ pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
             let (sql, is_refused) = match line.split_once(": ") {
                 Some(("refused", sql)) => (sql, true),
                 Some(("MariaDB", sql)) => (sql, !mariadb),
+                Some(("same code", sql)) => {
+                    let code = error_of(theirs, sql).await.0;
+                    assert_eq!(error_of(ours, sql).await.0, code, "{sql}");
+                    continue;
+                }
                 _ => (line, false),
             };
             let (prepared, params) = match line == with_values {
@@ -124,6 +129,22 @@ pub async fn rows_behind_views_are_the_newest_and_locked(c: &mut Conn, other: &m
             "{from}"
         );
         run(c, &["ROLLBACK"]).await;
+    }
+    for (value, expected) in [
+        ("SELECT SUM(w) FROM o", 24),
+        ("SELECT w FROM o WHERE id = 1", 6),
+        ("SELECT MAX(w) FROM o WHERE id IN (SELECT id FROM t)", 6),
+        ("SELECT w FROM o ORDER BY id LIMIT 1", 6),
+    ] {
+        run(c, &["BEGIN", "SELECT * FROM o"]).await;
+        run(other, &["UPDATE o SET w = w + 2"]).await;
+        run(c, &[&format!("SET @read = 0 + ({value})")]).await;
+        let read = c.query_first("SELECT CAST(@read AS SIGNED)").await;
+        assert_eq!(read.unwrap(), Some(expected), "{value}");
+        let change = "SELECT 1 FROM o WHERE id = 1 FOR UPDATE NOWAIT";
+        let (code, _) = error_of(other, change).await;
+        assert!([1205, 3572].contains(&code), "{value}: {code}");
+        run(c, &["ROLLBACK", "UPDATE o SET w = w - 2"]).await;
     }
     for (n, from) in (5..).zip(["merged", "nested", "grouped"]) {
         run(c, &["BEGIN", "SELECT * FROM o"]).await;

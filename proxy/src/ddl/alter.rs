@@ -8,6 +8,7 @@ use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
 use catalog::{Table, TableName};
+use errors::DdlError;
 use router::plan::ddl::alter::{check_alter, check_unique};
 use router::plan::ddl::steps::JobStep;
 use sql::ddl::AlterAction;
@@ -33,7 +34,16 @@ impl Change<'_> {
                 AlterAction::ForeignKey(key) => {
                     self.check_foreign_key(&name, &entry.placement, key)?
                 }
-                AlterAction::Ids { column, .. } => self.check_numbered(&entry, column).await?,
+                AlterAction::Ids { column, .. } => {
+                    self.check_numbered(&entry, column).await?;
+                    self.check_ids_are_kept(&entry, column, run).await?;
+                }
+                AlterAction::ExchangePartition(Some(other)) => {
+                    if self.table(other)?.1.placement != entry.placement {
+                        let table = name.to_string();
+                        return Err(DdlError::ExchangePartition { table }.into());
+                    }
+                }
                 AlterAction::RenameTo(to) => renamed = Some(self.full_name(to)?),
                 _ => {}
             }

@@ -33,7 +33,10 @@ impl Change<'_> {
     ) -> Result<(), Stop> {
         let in_doubt = job.in_doubt();
         if let Some(&n) = in_doubt.first() {
-            if actions.contains(&AlterAction::ExchangePartition) {
+            if actions
+                .iter()
+                .any(|a| matches!(a, AlterAction::ExchangePartition(_)))
+            {
                 return Err(self.exchange_in_doubt(job, n));
             }
             // The statement may still be at work there.

@@ -17,6 +17,7 @@ use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::{MetaError, Premise};
 use router::plan::ddl::steps::JobStep;
+use router::plan::ddl::steps::shard_of_referring;
 use router::traits::is_word;
 use shard::ShardError;
 use sql::Lexed;
@@ -80,6 +81,9 @@ impl Change<'_> {
             }
         };
         let mut job = Running::new(id, progress, objects, turn);
+        if let Some(shard) = shard_of_referring(&catalog, &job.objects).filter(|_| !job.resumed) {
+            job.put_first(shard);
+        }
         let is_truncate = self.is_truncate(statement);
         for n in 0..job.shards.len() {
             if is_truncate && job.shards[n].1 == ShardProgress::Done {

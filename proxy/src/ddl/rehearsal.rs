@@ -8,10 +8,13 @@ use crate::exec::Run;
 use crate::session::Stop;
 use crate::session::settings::is_on;
 use crate::session::waiting::unless_ended;
-use catalog::{ShardId, Table, TableName};
+use catalog::{SameName, ShardId, Table, TableName};
 use errors::DdlError;
+use router::plan::ddl::rehearsal::for_copy;
+use router::traits::is_word;
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
+use sql::{Op, Token, TokenKind};
 
 /// Larger tables are not copied for it: what shards have done is put back then (`put_back.rs`).
 const COPY_BYTES_MAX: u64 = 1 << 30;
@@ -29,18 +32,26 @@ const OF_ROWS: [&str; 9] = [
     "AS",
 ];
 
+fn has_word(run: Run<'_>, word: &str) -> bool {
+    let mut tokens = run.lexed.tokens.iter();
+    tokens.any(|t| is_word(run.text, *t, word.as_bytes()))
+}
+
 pub(super) fn depends_on_rows(table: &Table, actions: &[AlterAction], run: Run<'_>) -> bool {
-    let has = |word: &str| {
-        let mut tokens = run.lexed.tokens.iter();
-        tokens.any(|t| router::traits::is_word(run.text, *t, word.as_bytes()))
-    };
+    let has = |word: &str| has_word(run, word);
+    // DEFAULT (1 / a), INDEX ((1 / a))
+    let opens = |t: &Token| t.kind == TokenKind::Op(Op::LParen);
+    let computes =
+        |w: &[Token]| opens(&w[1]) && (opens(&w[0]) || is_word(run.text, w[0], b"DEFAULT"));
     // A unique key that loses a column stays one of the others.
     let keys = &table.definition.unique_keys;
     let is_part = |a: &AlterAction| match a {
         AlterAction::Column(c) => keys.iter().any(|k| k.has(c) || !k.partial.is_empty()),
         _ => false,
     };
-    OF_ROWS.into_iter().any(has) || has("DROP") && actions.iter().any(is_part)
+    OF_ROWS.into_iter().any(has)
+        || run.lexed.tokens.windows(2).any(computes)
+        || has("DROP") && actions.iter().any(is_part)
 }
 
 impl Change<'_> {
@@ -65,6 +76,31 @@ impl Change<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses to change ids that no shard can check for duplicates, where values that do not fit are cut.
+    pub(super) async fn check_ids_are_kept(
+        &self,
+        table: &Table,
+        column: &str,
+        run: Run<'_>,
+    ) -> Result<(), Stop> {
+        let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
+        let Some(&shard) = self.shards_of(table).first().filter(|_| is_id) else {
+            return Ok(());
+        };
+        let mode = match self.client.settings.all.get("sql_mode") {
+            Some(mode) => mode.to_string(),
+            None => {
+                let mut conn = self.connect_strongest(shard).await?;
+                conn.global_variable("sql_mode").await?
+            }
+        };
+        if mode.contains("STRICT_") && !has_word(run, "IGNORE") {
+            return Ok(());
+        }
+        let (table, column) = (table.name.to_string(), column.to_string());
+        Err(DdlError::IdsMayBeCut { table, column }.into())
     }
 
     /// Puts the first shard whose rows forbid the statement in front of the others.
@@ -147,7 +183,8 @@ impl Change<'_> {
             self.client.database.on_servers(),
         );
         conn.use_session(settings, database).await?;
-        match conn.run(&String::from_utf8_lossy(run.text)).await {
+        let text = for_copy(run.text, &run.lexed.tokens, self.client.settings.mode);
+        match conn.run(&String::from_utf8_lossy(&text)).await {
             Err(ShardError::Server { err, .. }) => Ok(is_of_rows(&err)),
             other => other.map(|_| false),
         }

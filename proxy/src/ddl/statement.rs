@@ -106,8 +106,9 @@ fn check_reach(s: &Session, run: Run<'_>) -> Result<(), Stop> {
     }
 }
 
-/// Errors of a server that cannot read a statement: 4161 is MariaDB's for a type that it does not know.
-const UNREADABLE: [u16; 3] = [1064, 1149, 4161];
+/// Errors of a server that cannot read a statement, also for a name that is there twice, and for a character
+/// set or (on MariaDB) a type that it does not know.
+const UNREADABLE: [u16; 5] = [1064, 1149, 1066, 1115, 4161];
 
 /// What a server cannot read ends no transaction: if one is open, it is asked before that.
 async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {

@@ -58,16 +58,26 @@ fn refused_first(catalog: &catalog::Catalog, mut left: Vec<TableName>) -> Vec<Ta
 }
 
 impl Change<'_> {
-    /// MySQL drops nothing if one of several names is no table.
-    fn check_all_there(&self, names: &[TableName], if_exists: bool) -> Result<(), Stop> {
-        let is_missing = |name: &&TableName| self.find(name).is_none_or(|t| t.is_view());
-        let missing: Vec<String> = names
-            .iter()
-            .filter(is_missing)
-            .map(|n| n.to_string())
-            .collect();
-        if if_exists || names.len() < 2 || missing.is_empty() {
-            return Ok(());
+    /// The names of a DROP of tables or `views`. No server drops anything if one is there twice, nor MySQL
+    /// if one is missing.
+    pub(super) fn to_drop(
+        &self,
+        objects: &[ObjectName],
+        views: bool,
+        if_exists: bool,
+    ) -> Result<Vec<TableName>, Stop> {
+        let mut names = Vec::new();
+        for object in objects {
+            let name = self.full_name(object)?;
+            if names.contains(&name) {
+                return Err(NameError::NamedTwice { table: name.table }.into());
+            }
+            names.push(name);
+        }
+        let is_missing = |name: &&TableName| self.find(name).is_none_or(|t| t.is_view() != views);
+        let missing = Vec::from_iter(names.iter().filter(is_missing).map(|n| n.to_string()));
+        if if_exists || missing.is_empty() || self.worker.flavor.get().mariadb {
+            return Ok(names);
         }
         let tables = missing.join(",");
         Err(NameError::UnknownTables { tables }.into())
@@ -78,13 +88,12 @@ impl Change<'_> {
         tables: &[ObjectName],
         if_exists: bool,
     ) -> Result<(), Stop> {
-        let names = tables.iter().map(|t| self.full_name(t));
-        let mut names: Vec<TableName> = names.collect::<Result<_, _>>()?;
-        if !self.worker.flavor.get().mariadb {
-            self.check_all_there(&names, if_exists)?;
+        let mut names = self.to_drop(tables, false, if_exists)?;
+        let mariadb = self.worker.flavor.get().mariadb;
+        if !mariadb {
             names = refused_first(&self.worker.catalog(), names);
         }
-        let (mut missing, mut view) = (Vec::new(), None);
+        let (mut missing, mut views) = (Vec::new(), Vec::new());
         for name in in_order_of_dropping(&self.worker.catalog(), names)? {
             let Some(entry) = self.find(&name) else {
                 if !self.drop_sequence(&name).await? {
@@ -93,16 +102,17 @@ impl Change<'_> {
                 continue;
             };
             if entry.is_view() {
-                view.get_or_insert(name.to_string());
+                match mariadb {
+                    true => views.push(name),
+                    false => missing.push(name),
+                }
                 continue;
             }
             let step = steps::drop_table(&self.worker.catalog(), &entry);
             self.step_on_held(step, Effect::DropTables(vec![name]))
                 .await?;
         }
-        if let Some(view) = view {
-            return Err(NameError::IsView { view }.into());
-        }
+        self.missing(&views, if_exists, |view| NameError::IsView { view })?;
         self.missing(&missing, if_exists, |tables| NameError::UnknownTables {
             tables,
         })

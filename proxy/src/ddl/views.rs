@@ -196,8 +196,7 @@ impl Change<'_> {
         if_exists: bool,
     ) -> Result<(), Stop> {
         let mut missing = Vec::new();
-        for v in views {
-            let name = self.full_name(v)?;
+        for name in self.to_drop(views, true, if_exists)? {
             let Some(entry) = self.find(&name).filter(|t| t.is_view()) else {
                 missing.push(name);
                 continue;

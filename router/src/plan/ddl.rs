@@ -3,6 +3,7 @@
 pub mod alter;
 pub mod check;
 pub mod maintained;
+pub mod rehearsal;
 pub mod rename;
 pub mod steps;
 pub mod text;

@@ -70,8 +70,17 @@ impl ServerConn {
         let columns = table.definition.columns.iter();
         let stored = columns.filter(|c| c.generated.is_none());
         let columns = quote_names(stored.map(|c| &c.name));
+        let like = format!("CREATE TEMPORARY TABLE {copy} LIKE {name}");
+        match self.run(&like).await {
+            // No temporary table has partitions, FULLTEXT or compression: this one has the columns alone.
+            Err(ShardError::Server { .. }) => {
+                let plain =
+                    format!("CREATE TEMPORARY TABLE {copy} SELECT {columns} FROM {name} LIMIT 0");
+                self.run(&plain).await?
+            }
+            other => other?,
+        };
         for sql in [
-            &format!("CREATE TEMPORARY TABLE {copy} LIKE {name}"),
             "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
             // Rows that are there may be such as no INSERT would take today.
             "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'",

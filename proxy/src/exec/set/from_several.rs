@@ -1,10 +1,11 @@
 //! SET @a = (SELECT ... FROM a table with rows on several shards): each value is read as a query of its own.
 
 use super::on_server::shard_for;
-use super::text::ServerText;
+use super::text::{ServerText, lex};
 use crate::exec::planned_text::PlannedText;
 use crate::exec::{Run, rows};
 use crate::session::{Session, Stop};
+use router::plan::shared_subqueries::with_shared_subqueries;
 use router::traits::is_word;
 use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget};
@@ -41,6 +42,10 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> R
     text.extend_from_slice(format!("INTO {} FROM (SELECT ", into.join(", ")).as_bytes());
     text.extend_from_slice(&values.join(&b", "[..]));
     text.extend_from_slice(b" LIMIT 1) AS read_first");
+    if s.branches.in_transaction() || !s.client.settings.autocommit {
+        // As in every statement but SELECT, a server reads the newest rows and locks them.
+        text = with_shared_subqueries(&text, &lex(s, &text)?.tokens);
+    }
     let query = PlannedText::new(s, run.catalog, &text)?;
     let inner = query.in_place_of(Run { bound: None, ..run });
     // The client gets one answer, that of SET: what comes of the query is taken back, and so must be all that

@@ -56,8 +56,9 @@ pub enum AlterAction {
     ForeignKey(ForeignKeyClause),
     /// COMMENT = 'shard by ...': rules are not changed this way.
     RuleComment,
-    /// Engine partitions: exchange and the like move rows between tables.
-    ExchangePartition,
+    /// EXCHANGE PARTITION with this table; `None` for CONVERT PARTITION and CONVERT TABLE, by which a table
+    /// comes or goes.
+    ExchangePartition(Option<ObjectName>),
     /// Anything else.
     Other,
 }
@@ -156,23 +157,29 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
             c.eat_op(Op::Eq);
             out.extend(c.object_name().map(AlterAction::RenameTo));
         }
-    } else if c.eat("EXCHANGE") || c.eat("CONVERT") && c.is_word("PARTITION") {
-        out.push(AlterAction::ExchangePartition);
-    } else if c.eat("COMMENT") {
-        c.eat_op(Op::Eq);
-        let text = c
-            .string()
-            .unwrap_or_default()
-            .trim_start()
-            .to_ascii_lowercase();
-        if text.starts_with("shard by") {
-            out.push(AlterAction::RuleComment);
-        }
+    } else if c.eat("EXCHANGE") {
+        let word = (c.index..end).find(|i| c.at(*i).is_word("TABLE"));
+        let other = word.and_then(|i| c.at(i + 1).object_name());
+        out.push(AlterAction::ExchangePartition(other));
+    } else if c.eat("CONVERT") && c.eat_one(&["PARTITION", "TABLE"]).is_some() {
+        out.push(AlterAction::ExchangePartition(None));
+    } else if !c.is_word("ADD") && (c.index..end).any(|i| is_rule_comment(c.at(i))) {
+        // Options of a table need no commas between them.
+        out.push(AlterAction::RuleComment);
     }
     if out.is_empty() {
         out.push(AlterAction::Other);
     }
     out
+}
+
+fn is_rule_comment(mut c: Cursor<'_>) -> bool {
+    if !c.eat("COMMENT") {
+        return false;
+    }
+    c.eat_op(Op::Eq);
+    let text = c.string().unwrap_or_default().to_ascii_lowercase();
+    text.trim_start().starts_with("shard by")
 }
 
 /// The name of a column, which may have that of its table and database in front of it.

@@ -40,7 +40,9 @@ pub fn check_alter(
                 DdlError::NewIds { table: name() }
             }
             AlterAction::RuleComment if is_sharded => DdlError::RuleComment { table: name() },
-            AlterAction::ExchangePartition if is_sharded => {
+            AlterAction::ExchangePartition(other)
+                if other.is_none() || !matches!(table.placement, Placement::Single(_)) =>
+            {
                 DdlError::ExchangePartition { table: name() }
             }
             AlterAction::RenameTo(_) if actions.len() > 1 => DdlError::RenameWithChanges,

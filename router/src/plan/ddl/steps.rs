@@ -25,6 +25,18 @@ pub fn shards_of(catalog: &Catalog, table: &Table) -> Vec<ShardId> {
     }
 }
 
+/// The shard of a single table that refers to one of these. It alone may refuse a change for that foreign
+/// key, so it must be asked before another does it.
+pub fn shard_of_referring(catalog: &Catalog, tables: &[TableName]) -> Option<ShardId> {
+    catalog.tables.values().find_map(|t| {
+        let mut keys = t.definition.foreign_keys.iter();
+        match t.placement {
+            Placement::Single(shard) if keys.any(|k| tables.contains(&k.table)) => Some(shard),
+            _ => None,
+        }
+    })
+}
+
 /// Shards that get a new table by a rule, or by none.
 pub(crate) fn shards_by(catalog: &Catalog, rule: Option<&Rule>, home: ShardId) -> Vec<ShardId> {
     match rule.map(|r| &r.by) {

@@ -1,0 +1,41 @@
+//! Subqueries that a server reads with shared locks where they stand in SET, for the SELECT that reads them
+//! in its place.
+
+use crate::traits::is_word;
+use sql::splice::Splices;
+use sql::{Op, Token, TokenKind};
+
+/// How far what stands in a pair of parentheses has been read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Inside {
+    /// No query, so far.
+    Other,
+    Select,
+    /// A query with FROM.
+    Reads,
+    /// One with a locking clause of its own.
+    Locks,
+}
+
+/// The text with LOCK IN SHARE MODE in each query in parentheses that reads tables and does not lock them.
+pub fn with_shared_subqueries(text: &[u8], tokens: &[Token]) -> Vec<u8> {
+    let (mut open, mut splices) = (Vec::new(), Splices::default());
+    for (at, t) in tokens.iter().enumerate() {
+        let is =
+            |n: usize, word: &[u8]| tokens.get(at + n).is_some_and(|t| is_word(text, *t, word));
+        let locks = is(0, b"LOCK") || is(0, b"FOR") && (is(1, b"UPDATE") || is(1, b"SHARE"));
+        match (t.kind, open.last_mut()) {
+            (TokenKind::Op(Op::LParen), _) => open.push(Inside::Other),
+            (TokenKind::Op(Op::RParen), _) => {
+                if open.pop() == Some(Inside::Reads) {
+                    splices.replace(t.range(), " LOCK IN SHARE MODE)");
+                }
+            }
+            (_, Some(inside @ Inside::Other)) if is(0, b"SELECT") => *inside = Inside::Select,
+            (_, Some(inside @ Inside::Select)) if is(0, b"FROM") => *inside = Inside::Reads,
+            (_, Some(inside @ Inside::Reads)) if locks => *inside = Inside::Locks,
+            _ => {}
+        }
+    }
+    splices.apply(text)
+}
