@@ -88,7 +88,7 @@ async fn a_change_that_the_rows_of_one_shard_forbid_changes_nothing() {
     run(&mut c, &[sql, "INSERT INTO stray VALUES (1), (2), (3)"]).await;
 }
 
-/// These cannot be tried on a copy first.
+/// These cannot be tried on a copy first: that of a table with FULLTEXT lacks the indexes that they name.
 #[tokio::test]
 async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
     let (mut c, db) = database().await;
@@ -110,7 +110,7 @@ async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
         ("CHANGE a a TINYINT", 1264),
         ("ADD CONSTRAINT small CHECK (a < 9)", 4025),
     ] {
-        let sql = format!("ALTER TABLE t {change}");
+        let sql = format!("ALTER TABLE t {change}, ALTER INDEX k NOT IGNORED");
         assert_eq!(error_of(&mut c, &sql).await.0, code, "{sql}");
         for shard in &mut behind {
             assert_eq!(shown(shard).await, before, "{sql}");
@@ -127,7 +127,7 @@ async fn a_change_that_only_the_last_shard_refuses_is_put_back() {
     )
     .await;
     // A session that hears of no warnings may have cut values.
-    let cuts = "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7)";
+    let cuts = "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7), ALTER INDEX w NOT IGNORED";
     run(
         &mut c,
         &[

@@ -57,8 +57,9 @@ mod tests {
 
     #[test]
     fn only_what_a_copy_refuses_is_replaced() {
-        let text = b"ALTER TABLE t DROP FOREIGN KEY f, ADD algorithm INT, ADD CONSTRAINT g FOREIGN KEY (a, b) \
-                     REFERENCES r (a, b), DROP c, ALGORITHM=INPLACE, LOCK NONE";
+        let text =
+            b"ALTER TABLE t DROP FOREIGN KEY f, ADD algorithm INT, ADD CONSTRAINT g FOREIGN KEY \
+                     (a, b) REFERENCES r (a, b), DROP c, ALGORITHM=INPLACE, LOCK NONE";
         let mode = LexMode::default();
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         assert_eq!(
