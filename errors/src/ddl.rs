@@ -189,6 +189,12 @@ area! {
         "GET_LOCK and the like in a routine, trigger or event are not supported: the lock would be one \
          of that shard alone, and stay with a connection that others use; ask for it by SELECT";
 
+    /// Every shard has the rows of a reference table, and shared locks are taken on any one of them.
+    StoredReferenceLock { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "FOR UPDATE in a routine, trigger, event or view would lock reference rows of {table} on one shard \
+         alone, while other sessions lock them on others; use LOCK IN SHARE MODE there, or lock the rows \
+         with a SELECT ... FOR UPDATE from the client";
+
     /// information_schema of a shard knows that shard's objects.
     OwnSchema { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{what} from information_schema would know the tables of one shard only; read from \

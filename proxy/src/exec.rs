@@ -19,6 +19,7 @@ mod insert;
 mod isolation;
 pub(crate) mod kill;
 pub(crate) mod leased;
+mod lock_by_keys;
 mod lock_everywhere;
 pub(crate) mod lock_tables;
 pub(crate) mod merge;

@@ -24,6 +24,7 @@ pub mod routine;
 pub mod sizes;
 pub mod stored_code;
 pub mod stored_function;
+pub mod stored_locks;
 pub mod traits;
 pub mod views;
 pub mod virtual_tables;

@@ -78,7 +78,7 @@ impl Spread {
 }
 
 /// Objects that may not stay if a table is spread like this, such as `view d.v`. A view may read a table that
-/// is the same everywhere; nothing may change it on one server only.
+/// is the same everywhere; nothing may change it, or lock it FOR UPDATE, on one server only.
 pub async fn in_the_way(
     conn: &mut ServerConn,
     table: &TableName,
@@ -94,7 +94,7 @@ pub async fn in_the_way(
             Some(String::from_utf8_lossy(bytes).into_owned())
         };
         let text = |n| field(n).unwrap_or_default();
-        if text(0) == "view" && spread == Spread::Copies {
+        if text(0) == "view" && spread == Spread::Copies && !text(3).contains(" for update") {
             continue;
         }
         let mode = LexMode::from_sql_mode(&text(4));

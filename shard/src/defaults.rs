@@ -48,7 +48,8 @@ const ALIKE: [&str; 5] = [
 ];
 
 /// Further ones that are asked for.
-const OTHERS: [&str; 4] = [
+const OTHERS: [&str; 5] = [
+    "innodb_rollback_on_timeout",
     "auto_increment_increment",
     "auto_increment_offset",
     "time_zone",
@@ -119,6 +120,11 @@ impl ServerDefaults {
             number("auto_increment_increment"),
             number("auto_increment_offset"),
         )
+    }
+
+    /// True if a lock wait timeout ends the whole transaction.
+    pub fn rolls_back_on_timeout(&self) -> bool {
+        ["1", "ON"].contains(&self.get("innodb_rollback_on_timeout"))
     }
 
     /// max_sort_length.

@@ -33,7 +33,7 @@ pub async fn fill(site: &Site) {
 }
 
 /// Those of many ways to lock a row of `r` that would have to wait.
-async fn kept_out(c: &mut Conn, site: &Site) -> Vec<String> {
+pub async fn kept_out(c: &mut Conn, site: &Site) -> Vec<String> {
     let mut waiting = Vec::new();
     let shared = ["LOCK IN SHARE MODE", "FOR SHARE"][usize::from(site.is_mysql)];
     // Shared locks are taken on the shard of the row of `p`.
@@ -54,7 +54,7 @@ async fn kept_out(c: &mut Conn, site: &Site) -> Vec<String> {
 }
 
 /// The answer of a statement in a transaction, and whom that keeps out.
-async fn effect(site: &Site, sql: &str) -> (Vec<u32>, Vec<String>) {
+pub async fn effect(site: &Site, sql: &str) -> (Vec<u32>, Vec<String>) {
     let (mut c, mut other) = site.pair().await;
     run(&mut c, &["SET @id = 3", "BEGIN"]).await;
     let rows = match sql.contains('?') {
@@ -123,6 +123,18 @@ pub async fn rows_with_shared_locks_are_skipped(sites: &[Site; 2]) {
             ] {
                 assert_eq!(c.query::<u32, _>(sql).await.unwrap(), [2, 3], "{id}: {sql}");
             }
+            for rows in ["ORDER BY id LIMIT 2", "WHERE id < 4 ORDER BY id LIMIT 9"] {
+                let free = format!("SELECT id FROM r {rows} FOR UPDATE SKIP LOCKED");
+                let take = format!(
+                    "UPDATE ({free}) x STRAIGHT_JOIN r FORCE INDEX (PRIMARY) ON r.id = x.id SET n = 0"
+                );
+                run(&mut c, &["BEGIN", &take]).await;
+                // Each shard joins its own copy.
+                let taken = "SELECT k.id FROM k JOIN r ON r.id = k.n WHERE r.n = 0 ORDER BY k.id";
+                let taken: Vec<u32> = c.query(taken).await.unwrap();
+                assert_eq!(taken, [2, 3, 6, 7, 10, 11, 14, 15], "{id}: {take}");
+                run(&mut c, &["ROLLBACK"]).await;
+            }
         }
         run(&mut other, &["ROLLBACK"]).await;
     }
@@ -140,7 +152,8 @@ async fn locks_on_reference_rows_meet_on_every_shard() {
         "INSERT INTO own SELECT n FROM k WHERE id = 1 FOR UPDATE",
         "SELECT n FROM of_both WHERE id = 1 FOR UPDATE",
         "SELECT n FROM k WHERE id = 1 UNION SELECT n FROM r FOR UPDATE",
-        "SELECT k.n FROM k JOIN r ON r.id = k.n WHERE k.n LIKE BINARY '1%' FOR UPDATE",
+        "SELECT k.n FROM k JOIN r ON r.id = k.n WHERE k.n LIKE BINARY '1%' ORDER BY 1 FOR UPDATE",
+        "CREATE TEMPORARY TABLE made SELECT n FROM r WHERE id = 1 FOR UPDATE",
         "DO (SELECT n FROM r WHERE id = 1 FOR UPDATE)",
     ] {
         let (code, text) = error_of(&mut c, sql).await;

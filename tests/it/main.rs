@@ -43,6 +43,8 @@ mod job_queue;
 mod joining;
 mod key_values;
 mod killed_copies;
+mod locked_by_key;
+mod locked_changes;
 mod locked_joins;
 mod locked_references;
 mod locked_rows;

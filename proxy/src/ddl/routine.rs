@@ -41,6 +41,7 @@ pub(super) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Don
         }
     }
     check_routine(run.text, &run.lexed.tokens)?;
+    router::stored_locks::check(run.catalog, database, (run.text, &run.lexed.tokens))?;
     // It would be made on a shard that leaves.
     let all_stay = run.catalog.check_all_stay();
     all_stay.map_err(meta_client::MetaError::from)?;

@@ -140,6 +140,7 @@ async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Done
     let database = s.client.database.name();
     let names = named(run.catalog, database, run.text, &run.lexed.tokens);
     let home = default_shard(s, run.catalog)?;
+    router::stored_locks::check_temporary(run.catalog, database, (run.text, &run.lexed.tokens))?;
     match names.common() {
         Common::Nothing | Common::Reference => {}
         Common::OneShard(shard) if shard == home => {}

@@ -126,6 +126,7 @@ impl Change<'_> {
         if of_connection || traits.session_values {
             return Err(DdlError::ViewOfConnection.into());
         }
+        router::stored_locks::check(&catalog, database, (run.text, tokens))?;
         // Where it shows which rows was decided for the views that were there when their tables began to
         // move.
         let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();

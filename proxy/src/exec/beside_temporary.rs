@@ -3,6 +3,7 @@
 
 use super::admission::CarryOut;
 use super::gather::on_session;
+use super::isolation::locks_gaps;
 use super::planned_text::PlannedText;
 use super::{Run, leased};
 use crate::session::branch::Branch;
@@ -12,7 +13,7 @@ use errors::ReadError;
 use router::Refusal;
 use router::names::named;
 use router::plan::TemporaryPlan;
-use router::plan::gather::{check_unlocked, gather_of};
+use router::plan::gather::{check_unlocked, gather_of, shared_gather_of};
 use router::traits::is_word;
 use shard::{ServerConn, ShardError, TextRow};
 use sql::splice::Splices;
@@ -53,8 +54,7 @@ pub(super) async fn run(
     }
     let table = plan.table.to_string();
     match plan.query.filter(|_| on_session::is_possible(s)) {
-        Some(0) => on_connection(s, home, run.text, run).await,
-        Some(at) => on_connection(s, home, run.text_from(at), run).await,
+        Some(at) => on_connection(s, home, at, run).await,
         None => Err(ReadError::BesideTemporary { table }.into()),
     }
 }
@@ -217,13 +217,19 @@ fn literal(value: Option<&[u8]>, column: &ResultColumn) -> Option<String> {
     })
 }
 
-/// Copies what the statement reads of other tables to the session's connection, and runs it there.
-async fn on_connection(s: &mut Session, home: ShardId, query: &[u8], run: Run<'_>) -> Done {
+/// Copies what the statement reads of other tables, from token `at` on, to the session's connection, and runs
+/// it there.
+async fn on_connection(s: &mut Session, home: ShardId, at: usize, run: Run<'_>) -> Done {
+    let query = if at == 0 { run.text } else { run.text_from(at) };
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
     let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
     check_unlocked(query, &lexed)?;
-    let gather = gather_of(ctx, query, &lexed)?;
+    // Servers lock what a subquery among the values reads under every level.
+    let gather = match run.plan.traits.changes_rows && (at == 0 || locks_gaps(s)) {
+        true => shared_gather_of(ctx, (run.text, &run.lexed.tokens), at)?,
+        false => gather_of(ctx, query, &lexed)?,
+    };
     let mut route = gather.route(&run.route_context(s))?;
     route.scratch = home;
     on_session::run(s, &route, run).await

@@ -18,7 +18,7 @@ pub(super) mod on_session;
 mod pass;
 pub(super) mod probe;
 mod reduce;
-mod reference_locks;
+pub(super) mod reference_locks;
 pub(super) mod request;
 pub(super) mod rows;
 pub(super) mod scratch;

@@ -1,9 +1,11 @@
-//! FOR UPDATE on reference tables alone: every shard runs the statement for its locks, and then one answers.
+//! FOR UPDATE on reference tables alone: the first shard answers, and the others run the statement for its
+//! locks before that answer ends.
 //!
-//! The first shard is asked before the others, so that sessions queue there and hold nothing elsewhere.
+//! Sessions queue on the first shard and hold nothing elsewhere. The rows of the answer cannot change once
+//! they are locked there, so the others find each of them.
 
 use super::relay::{Part, RelayOptions};
-use super::{Run, leased, scatter, write};
+use super::{Run, leased, scatter};
 use crate::session::{Done, Session, Stop};
 use crate::worker::lock_waits;
 use catalog::ShardId;
@@ -16,13 +18,7 @@ const DEADLOCK: u16 = 1213;
 pub(super) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Done {
     let (first, others) = shards.split_first().ok_or_else(router::plan::no_shards)?;
     leased::acquire_all(s, shards, run.plan.traits).await?;
-    lock(s, &[*first], run).await?;
-    lock(s, others, run).await?;
-    if let Some(time) = write::common_time(s).filter(|_| run.plan.traits.clock) {
-        // At a later time it could come to other rows.
-        s.branches.held(*first)?.conn()?.plan_clock(&time);
-    }
-    leased::run(s, *first, None, run).await
+    scatter::run_with(s, &[*first], run, async |s| lock(s, others, run).await).await
 }
 
 async fn lock(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), Stop> {

@@ -10,9 +10,44 @@ use catalog::ShardId;
 use std::cell::Cell;
 use std::rc::Rc;
 use wire::caps::SERVER_STATUS_IN_TRANS;
+use wire::reply::{OkPacket, put_eof};
 
 /// Sends the statement to each shard and passes the rows on, one shard's after the other's.
 pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Done {
+    Ok(pass_rows(s, shards, Part::Last, run).await?.0)
+}
+
+/// The same, but the answer does not end before `behind` has run, whose error takes the place of that end.
+pub(super) async fn run_with(
+    s: &mut Session,
+    shards: &[ShardId],
+    run: Run<'_>,
+    behind: impl AsyncFnOnce(&mut Session) -> Result<(), Stop>,
+) -> Done {
+    let (outcome, warnings) = pass_rows(s, shards, Part::Middle, run).await?;
+    if outcome.error.is_none() {
+        behind(s).await?;
+        let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
+        let ok = OkPacket {
+            status,
+            warnings,
+            ..OkPacket::default()
+        };
+        s.io.put_with(|out| match s.client.class.deprecate_eof {
+            true => ok.encode(out, 0xfe, capabilities),
+            false => put_eof(out, warnings, status),
+        });
+    }
+    Ok(outcome)
+}
+
+/// Gives the warnings too. `last_part` is that of the last shard, unless it is the only one.
+async fn pass_rows(
+    s: &mut Session,
+    shards: &[ShardId],
+    last_part: Part,
+    run: Run<'_>,
+) -> Result<(Outcome, u16), Stop> {
     send(s, shards, run).await?;
     let watch = s.watch_lock_waits();
     let deadlock = watch.as_ref().map(lock_waits::Watch::gives_way);
@@ -27,7 +62,7 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
     for (i, &shard) in shards.iter().enumerate() {
         let part = match i {
             0 => Part::First,
-            i if i == last => Part::Last,
+            i if i == last => last_part,
             _ => Part::Middle,
         };
         let options = RelayOptions {
@@ -49,7 +84,7 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
             }
             // Each of them may have ended its part of the transaction.
             s.check_after_error(shards).await;
-            return Ok(outcome);
+            return Ok((outcome, warnings));
         }
         columns = columns.or_else(|| Some(end.columns.into()));
         s.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0;
@@ -68,7 +103,7 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Do
     if !s.branches.in_transaction() {
         s.branches.next = None;
     }
-    Ok(outcome)
+    Ok((outcome, warnings))
 }
 
 /// Sends the statement to each shard, in ascending order, so that two sessions never wait for each other's

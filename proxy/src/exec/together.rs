@@ -4,8 +4,8 @@
 use super::merge::Merged;
 use super::write::Write;
 use super::{
-    Run, any_shard, gather, leased, lock_everywhere, merge, partial, scatter, snapshot, stage,
-    write,
+    Run, any_shard, gather, leased, lock_by_keys, lock_everywhere, merge, partial, scatter,
+    snapshot, stage, write,
 };
 use crate::session::{Done, Outcome, Session, Stop};
 use errors::{AvailabilityError, Cause, ReadError};
@@ -39,9 +39,9 @@ async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
     (done.await, worked)
 }
 
-/// A join on the key with SKIP LOCKED runs on copies only to lock less, and does without where the binary log
-/// forbids them. Nothing was read by then.
-fn merged_instead(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option<Operator> {
+/// Some locking reads run on copies only to lock less, and do without where the binary log forbids them.
+/// Nothing was read by then.
+fn without_copies(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option<Operator> {
     let Err(Stop::Error(error)) = done else {
         return None;
     };
@@ -50,9 +50,12 @@ fn merged_instead(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option
     }
     let mut cx = run.route_context(s);
     cx.session.has_no_copies = true;
-    f.route(&cx)
-        .ok()
-        .filter(|o| matches!(o, Operator::Merge(_)))
+    f.route(&cx).ok().filter(|o| {
+        !matches!(
+            o,
+            Operator::Gather(_) | Operator::Partial(_) | Operator::Resolve(_)
+        )
+    })
 }
 
 async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
@@ -60,8 +63,8 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
         Operator::Resolve(both) => Box::pin(of_several(s, f, both.1, run)).await,
         Operator::Gather(route) => {
             let done = gather::run(s, &route, run).await;
-            match merged_instead(s, f, &done, run) {
-                Some(merge) => Box::pin(of_several(s, f, merge, run)).await,
+            match without_copies(s, f, &done, run) {
+                Some(other) => Box::pin(of_several(s, f, other, run)).await,
                 None => done,
             }
         }
@@ -102,6 +105,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
             Ok(write::run(s, write, run.more).await?.0)
         }
         Operator::LockEverywhere(shards) => lock_everywhere::run(s, &shards, run).await,
+        Operator::LockByKeys(route) => Box::pin(lock_by_keys::run(s, &route, run)).await,
         Operator::One(shard) => leased::run(s, shard, f.pin, run).await,
         Operator::Any => {
             let shard = any_shard(&s.branches, run.catalog, s.client.info.id);

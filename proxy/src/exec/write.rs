@@ -352,12 +352,13 @@ async fn undo(s: &mut Session, own: bool, sent: &[ShardId], err: ErrPacket) -> S
             // The statement did not touch it, and a savepoint may still wait to be sent there.
             continue;
         }
+        let is_final = s.branches.is_final_timeout(shard, &err);
         let autocommit = s.client.settings.autocommit;
         s.branches.check_after_error(shard, autocommit).await;
         let Some(branch) = s.branches.get(shard).filter(|b| b.open) else {
             // The whole transaction is over, which the client must not miss. This error says so.
             s.branches.rollback_all().await;
-            if err.code == 1213 {
+            if err.code == 1213 || is_final {
                 return Stop::Server(err);
             }
             let cause = err.message;

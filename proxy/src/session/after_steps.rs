@@ -3,8 +3,20 @@
 use super::branches::Branches;
 use super::client_state::ClientState;
 use super::stop::Stop;
+use catalog::ShardId;
+use wire::reply::ErrPacket;
+
+/// ER_LOCK_WAIT_TIMEOUT.
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 impl Branches {
+    /// True for a lock wait timeout, if that ends transactions on a shard, as its clients expect then.
+    pub(crate) fn is_final_timeout(&self, shard: ShardId, err: &ErrPacket) -> bool {
+        let branch = self.iter().find(|b| b.shard == shard);
+        let known = || branch?.lease.pool().health.known();
+        err.code == LOCK_WAIT_TIMEOUT && known().is_some_and(|d| d.defaults.rolls_back_on_timeout())
+    }
+
     /// After `Steps::wait`: no KILL is left for a later statement, and a transaction that has ended on one
     /// shard has on all.
     pub(crate) async fn after_steps<T>(

@@ -539,12 +539,14 @@ impl Branches {
             if let Err(e) = confirmed {
                 return Err(self.abort(e).await);
             }
+            let is_final = matches!(stop, Stop::Server(err) if self.is_final_timeout(shard, err));
             let autocommit = client.settings.autocommit;
             self.check_after_error(shard, autocommit).await;
             if self.get(shard).is_none_or(|b| !b.open) {
                 // This error says so, with the cause.
                 self.rollback_all().await;
                 let (code, cause) = match stop {
+                    Stop::Server(err) if is_final => return Err(Stop::Server(err.clone())),
                     Stop::Server(err) => (err.code, err.message.clone()),
                     Stop::Error(error) => (error.code().number, error.to_string()),
                     Stop::Gone => (0, String::new()),

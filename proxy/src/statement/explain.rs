@@ -111,6 +111,7 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
         Operator::Scatter(shards) | Operator::Write(shards) | Operator::Replicate(shards) => {
             same(shards, text, all)
         }
+        Operator::LockByKeys(route) => same(&route.shards, text, all),
         Operator::Merge(route) => same(&route.shards, &route.text, &route.params),
         Operator::Partial(route) => {
             let parts = route

@@ -7,10 +7,12 @@
 
 mod change;
 mod doubt;
+mod plain;
 mod share;
 
 pub use change::verb_at;
 pub use doubt::Doubt;
+pub use plain::is_plain_select;
 
 use self::doubt::doubt;
 use crate::ident::name_of;

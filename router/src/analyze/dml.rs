@@ -161,7 +161,7 @@ pub(crate) fn check_reference_write(a: &Analysis<'_>, traits: Traits) -> Result<
         let function = c.name.clone();
         return Err(WriteError::ReferenceFunction { function }.into());
     }
-    if traits.non_deterministic || a.obstacle.is_some() {
+    if traits.non_deterministic || traits.skips_locked || a.obstacle.is_some() {
         return Err(WriteError::ReferenceDiffers.into());
     }
     Ok(())

@@ -48,13 +48,7 @@ impl Read<'_> {
             Ok(plan) => return Some(plan),
             Err(_) => (Target::Gathered, Vec::new()),
         };
-        let together = Together {
-            gather: self.shared_copies(keyed, &a),
-            merge: None,
-            partial: None,
-            resolve: None,
-            staged: None,
-        };
+        let together = Together::by(self.shared_copies(keyed, &a));
         Some(Plan::Forward(Forward {
             access: Access::LockingRead,
             target,

@@ -153,6 +153,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Write(shards) => ("write", &shards[..]),
             Operator::Replicate(shards) => ("replicate", &shards[..]),
             Operator::LockEverywhere(shards) => ("lock on every shard", &shards[..]),
+            Operator::LockByKeys(route) => ("lock by primary key", &route.shards[..]),
             Operator::Merge(route) if route.fold.is_some() => ("fold", &route.shards[..]),
             Operator::Merge(route) => ("merge", &route.shards[..]),
             Operator::Partial(route) => ("aggregates", &route.shards[..]),
@@ -189,6 +190,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
                 let names: Vec<_> = names.collect();
                 put(out, "effect", format!("{what} {}", names.join(", ")));
             }
+            Operator::LockByKeys(_) => put(out, "locks", "its reference rows on every shard"),
             Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => {}
         }
     }

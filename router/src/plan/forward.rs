@@ -3,14 +3,15 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::information_schema::SchemaNeed;
-use crate::analyze::instance::TableInstanceId;
 use crate::args::{Args, Source};
 use crate::plan::gather::{Gather, GatherRoute};
+use crate::plan::locks_by_key::KeyLockRoute;
 use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, Subqueries};
 use crate::plan::never::Never;
+use crate::plan::reference_locks::Uncopied;
 use crate::plan::staged::{StageRoute, Staged};
 use crate::traits::Traits;
-use catalog::{Catalog, KeyValue, ShardId, TableName, Use};
+use catalog::{Catalog, ShardId, TableName};
 use errors::{NameList, Obstacle, ReadError, WriteError};
 use smallvec::SmallVec;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ pub enum Target {
     Fixed(ShardId),
     /// Any shard answers the same.
     Any,
-    /// Every shard, with the same effect (writes to reference tables, and exclusive locks on them).
+    /// Every shard, with the same effect (writes to reference tables).
     Everywhere,
     /// These shards, each with its own answer (maintenance of a table).
     Each(Shards),
@@ -108,6 +109,8 @@ pub struct Together {
     pub resolve: Option<Subqueries>,
     /// What becomes of changes on the copies; `None` for a read.
     pub staged: Option<Staged>,
+    /// How FOR UPDATE of reference rows may do without copies.
+    pub(super) uncopied: Option<Uncopied>,
 }
 
 impl Together {
@@ -116,13 +119,14 @@ impl Together {
         Self::by(Err(refusal))
     }
 
-    fn by(gather: Result<Gather, Refusal>) -> Self {
+    pub(super) fn by(gather: Result<Gather, Refusal>) -> Self {
         Self {
             gather,
             merge: None,
             partial: None,
             resolve: None,
             staged: None,
+            uncopied: None,
         }
     }
 }
@@ -161,6 +165,8 @@ pub enum Operator {
     Replicate(Shards),
     /// Every shard locks the same rows, and the first one answers.
     LockEverywhere(Shards),
+    /// Some shards answer, and all lock the reference rows that these have used.
+    LockByKeys(Box<KeyLockRoute>),
     /// Several shards sort and group their rows, and the streams are merged.
     Merge(Box<MergeRoute>),
     /// Several shards send aggregates of their rows to one, where the statement is finished.
@@ -289,18 +295,17 @@ impl Forward {
                     }
                 }
             }
-            Target::Gathered => self.together(cx, &[], None),
+            Target::Gathered => {
+                let uncopied = self.without_copies(cx);
+                uncopied.unwrap_or_else(|| self.together(cx, &[], None))
+            }
         }
     }
 
     fn everywhere(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         check_write(self.traits, cx.session)?;
         let shards = cx.catalog.shards.keys().copied().collect();
-        match self.access {
-            Access::LockingRead if cx.session.cursor => Err(ReadError::Cursor.into()),
-            Access::LockingRead => Ok(Operator::LockEverywhere(shards)),
-            _ => Ok(Operator::Replicate(shards)),
-        }
+        Ok(Operator::Replicate(shards))
     }
 
     /// Without locks on gaps, shards that search one after the other meet different rows of those that are
@@ -393,6 +398,7 @@ impl Forward {
             (Ok(Operator::One(s)), _) => Some(s),
             (Ok(Operator::Scatter(list) | Operator::Write(list)), _) => list.first().copied(),
             (Ok(Operator::LockEverywhere(list)), _) => list.first().copied(),
+            (Ok(Operator::LockByKeys(route)), _) => route.shards.first().copied(),
             (Ok(Operator::Gather(route)), _) => Some(route.scratch),
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
             (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
@@ -466,128 +472,4 @@ pub(super) fn check_write(traits: Traits, session: SessionFacts) -> Result<(), R
         return Err(WriteError::NotLocked.into());
     }
     Ok(())
-}
-
-impl Keyed {
-    /// What is known of the key of an instance; `None` unless its table is sharded.
-    pub(super) fn of(a: &Analysis<'_>, i: TableInstanceId) -> Option<Self> {
-        a.instances[i].sharding()?;
-        Some(Self {
-            table: a.instances[i].table()?.clone(),
-            points: a.facts.points(i, a.key_width(i)),
-            bounds: a.facts.bounds(i),
-        })
-    }
-
-    /// The shards that may hold its rows, ascending; if none does, one that finds nothing.
-    pub(super) fn at_least_one(&self, args: &Args<'_>) -> Shards {
-        let mut shards = Shards::new();
-        self.shards(args, &mut shards);
-        shards.sort_unstable();
-        shards.dedup();
-        if shards.is_empty() {
-            shards.extend(
-                self.table
-                    .sharding()
-                    .and_then(|s| s.shards().first().copied()),
-            );
-        }
-        shards
-    }
-
-    /// A table of which nothing is known.
-    pub(super) fn everywhere(table: Arc<catalog::Table>) -> Self {
-        Self {
-            table,
-            points: None,
-            bounds: None,
-        }
-    }
-
-    fn is_on(&self, shard: ShardId) -> bool {
-        let sharding = self.table.sharding();
-        sharding.is_some_and(|s| s.shards().contains(&shard))
-    }
-
-    /// Adds the shards that may hold rows of this table for these values.
-    pub(super) fn shards(&self, args: &Args<'_>, out: &mut SmallVec<[ShardId; 8]>) {
-        let Some(sharding) = self.table.sharding() else {
-            return;
-        };
-        if let Some(points) = &self.points
-            && self.by_points(points, args, out).is_some()
-        {
-            return;
-        }
-        if let Some((low, high)) = self.bounds
-            && let Some(kind) = sharding.group.compiled().key_type(0)
-        {
-            let mut is_known = true;
-            let mut value = |s: Option<Source>| {
-                let value = args.key_value(s?, kind, Use::Compare);
-                is_known &= value.is_ok();
-                value.ok()
-            };
-            let (low, high) = (value(low), value(high));
-            if !is_known {
-                // In BETWEEN one bound decides how the other compares.
-                out.extend(sharding.shards().iter().copied());
-                return;
-            }
-            // Texts and UUIDs have orders of the server's own.
-            if let (
-                Some(low @ (KeyValue::Number(_) | KeyValue::Time(_))),
-                Some(high @ (KeyValue::Number(_) | KeyValue::Time(_))),
-            ) = (&low, &high)
-                && high < low
-            {
-                return;
-            }
-            if let Some(some) = sharding
-                .group
-                .compiled()
-                .shards_between(low.as_ref(), high.as_ref())
-            {
-                if low.is_none() || high.is_none() || low <= high {
-                    out.extend(some);
-                }
-                return;
-            }
-        }
-        out.extend(sharding.shards().iter().copied());
-    }
-
-    /// `None` if a value cannot be placed exactly; then every shard may hold it.
-    fn by_points(
-        &self,
-        points: &[SmallVec<[Source; 2]>],
-        args: &Args<'_>,
-        out: &mut SmallVec<[ShardId; 8]>,
-    ) -> Option<()> {
-        let sharding = self.table.sharding()?;
-        let (before, mut is_known) = (out.len(), true);
-        for point in points {
-            let mut key: SmallVec<[KeyValue; 2]> = SmallVec::new();
-            for (source, column) in point.iter().zip(&sharding.key) {
-                match args.key_value(*source, &column.kind, Use::Compare) {
-                    Ok(v) => key.push(v),
-                    // The others are looked at all the same: what is asked of a server is asked at once.
-                    Err(_) => is_known = false,
-                }
-            }
-            if !is_known {
-                continue;
-            }
-            // A value that no partition takes is stored nowhere.
-            if let Ok(s) = sharding.shard(&key)
-                && !out.contains(&s)
-            {
-                out.push(s);
-            }
-        }
-        if !is_known {
-            out.truncate(before);
-        }
-        is_known.then_some(())
-    }
 }

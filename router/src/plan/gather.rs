@@ -42,7 +42,7 @@ use leading::Leading;
 use opened_once::opened_once;
 use searches::Searches;
 use sql::ident::name_of;
-use sql::{Lexed, Op, TokenKind, TokenRange};
+use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 use std::sync::Arc;
 use used::UsedNames;
 
@@ -208,7 +208,34 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
     read.copies(Vec::new(), None, why)
 }
 
-/// Refuses a locking query that fills a temporary table: [`gather_of`] copies whole tables, without locks.
+/// What is copied, with shared locks, for an INSERT into a temporary table whose rows begin at token `from`.
+pub fn shared_gather_of(
+    ctx: PlanContext<'_>,
+    (text, tokens): (&[u8], &[Token]),
+    from: usize,
+) -> Result<Gather, Refusal> {
+    let query = tokens.get(from..).unwrap_or_default();
+    let names = named(ctx.catalog, ctx.database, text, query);
+    let read = Read {
+        ctx,
+        text,
+        tokens: query,
+        traits: Traits::of(text, query),
+        names: &names,
+    };
+    let why = "its rows go to a temporary table".to_string();
+    read.check_quotients(None, Selected::Shown, &why)?;
+    // Without its conditions whole tables would be locked.
+    let parsed = sql::parse::parse(text, tokens, ctx.mode).ok();
+    let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, tokens, p));
+    let analysis = analysis.as_ref().filter(|a| a.is_understood);
+    let keyed = analysis.map_or_else(Vec::new, super::rows::keyed);
+    let mut gather = read.copies(keyed, analysis, why)?;
+    gather.share_all();
+    Ok(gather)
+}
+
+/// Refuses a query with a locking clause that fills a temporary table.
 pub fn check_unlocked(text: &[u8], lexed: &Lexed) -> Result<(), Refusal> {
     if !Traits::of(text, &lexed.tokens).locking {
         return Ok(());

@@ -27,6 +27,11 @@ impl TableLock {
         Vec::from_iter(parts.map(|part| excerpt(text, tokens, part))).join(&b' ')
     }
 
+    /// True if it has NOWAIT, WAIT n or SKIP LOCKED.
+    pub(super) fn limits_waiting(self) -> bool {
+        !self.wait.is_empty()
+    }
+
     /// The same lock, which waits for rows as long as the session does.
     pub(super) fn waiting(self) -> Self {
         Self {

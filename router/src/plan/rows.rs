@@ -18,7 +18,7 @@ use catalog::{Placement, ShardId, TableName};
 use errors::{Cause, ErrorClass, Obstacle, ReadError};
 use sql::lexer::Token;
 use sql::parse::{Doubt, ParseError};
-use sql::{Statement, TokenRange};
+use sql::{LexMode, Statement, TokenRange};
 
 /// The tokens of a statement that the parser can read: without variables that rows go into, and locks.
 pub(super) fn body<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
@@ -58,7 +58,7 @@ impl Read<'_> {
         let body = body(self.text, self.tokens);
         let tree = self
             .needs_tree(statement, &common)
-            .then(|| sql::parse::parse(self.text, body, self.ctx.mode));
+            .then(|| sql::parse::parse(self.text, body, self.grammar(body)));
         let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
         let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
         if let Some(view) = &view {
@@ -210,6 +210,7 @@ impl Read<'_> {
                     partial,
                     resolve: reduced.and_then(|a| self.resolve(a)),
                     staged: None,
+                    uncopied: None,
                 }));
                 Ok(Plan::Forward(Forward { together, ..f }))
             }
@@ -382,6 +383,16 @@ impl Read<'_> {
     /// True if a statement on tables of one shard goes there in whatever syntax.
     fn goes_whole(self, statement: &Statement) -> bool {
         !self.names.has_reference() || is_read(statement, self.traits)
+    }
+
+    /// Nothing is concluded from a text of sql_mode ORACLE, which would leave a locking read no way to its
+    /// rows: a plain one is read as in any mode.
+    fn grammar(self, body: &[Token]) -> LexMode {
+        let mut mode = self.ctx.mode;
+        if mode.foreign_grammar && self.traits.locking {
+            mode.foreign_grammar = !sql::parse::is_plain_select(self.text, body);
+        }
+        mode
     }
 
     /// True if names alone do not tell where a statement goes.

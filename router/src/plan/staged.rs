@@ -476,11 +476,8 @@ impl Read<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         Ok(Together {
-            gather: Ok(gather),
-            merge: None,
-            partial: None,
-            resolve: None,
             staged: Some(staged),
+            ..Together::by(Ok(gather))
         })
     }
 

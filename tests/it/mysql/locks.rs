@@ -6,7 +6,7 @@ use crate::configured::{Configured, Server};
 use crate::locked_rows::{self, Probe, Site};
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
-use crate::{job_queue, locked_joins, locked_references};
+use crate::{job_queue, locked_changes, locked_joins, locked_references};
 
 #[tokio::test]
 async fn mysql_shards_lock_the_rows_of_one_server() {
@@ -36,6 +36,8 @@ async fn mysql_shards_lock_the_rows_of_one_server() {
     job_queue::workers_lock_their_rows(&sites).await;
     job_queue::shards_give_what_is_missing(&sites[0]).await;
     job_queue::keys_of_texts_and_dates(&sites[0]).await;
+    locked_changes::temporary_tables_wait(&sites).await;
+    locked_changes::workers_change_their_jobs(&sites).await;
     let mut both = Probe::of_both(&sites).await;
     locked_rows::gaps_alone(&mut both).await;
     locked_rows::changes_and_copies(&mut both).await;

@@ -1,6 +1,6 @@
 //! The reads that fill the copies, one after the other in the order of their schedule.
 
-use super::fill::{Budget, from_shards, lock_of, shown, stand_ins};
+use super::fill::{Budget, from_shards, lock_of, stand_ins};
 use super::objection::is_about_values;
 use super::reduce;
 use super::reference_locks;
@@ -169,7 +169,7 @@ impl<'r> Copying<'r> {
             && scratch.searches.is_empty()
         {
             sources.compute(false);
-            let create = shown(sources.conn(*shard).await?, &table.name).await?;
+            let create = sources.definition(*shard, &table.name).await?;
             known = indexes(&create, sources.worker.flavor.get());
         }
         match needs_session {
@@ -178,9 +178,9 @@ impl<'r> Copying<'r> {
         }
         let ((catalog, _, bound), time) = (self.statement, self.time.filter(|_| needs_session));
         let locks = !is_estimate && !lock.is_empty();
-        let claimed = match FreeRows::of(read, catalog).filter(|_| locks) {
+        let claimed = match FreeRows::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
-                Some(reference_locks::claim(sources, (read, free), &known, (time, bound)).await?)
+                reference_locks::claim(sources, (read, free), &known, (time, bound)).await?
             }
             None => None,
         };
@@ -207,7 +207,11 @@ impl<'r> Copying<'r> {
         }
         let batch = Batch::new(&table.name, columns);
         let warnings = from_shards(sources, scratch, batch, (query, bound), budget).await?;
-        if locks && claimed.is_none() {
+        if locks && claimed.is_none() && !read.copied.also_locked_on.is_empty() {
+            // The first rows of another shard could be others.
+            let (columns, _) = scratch.columns_of(&table.name);
+            let select = &with_lock(read.without_limit().select(columns, &[], &known));
+            let query = Selected { select, ..query };
             reference_locks::repeat(sources, &read.copied.also_locked_on, (&query, bound)).await?;
         }
         Ok(warnings)

@@ -145,16 +145,11 @@ pub(in crate::exec) async fn create_of(
     shard: ShardId,
     name: &TableName,
 ) -> Result<String, Stop> {
-    let shown = shown(sources.conn(shard).await?, name).await?;
+    let shown = sources.definition(shard, name).await?;
     match exact::may_be_inexact(&shown) {
         true => exactly(sources, shard, name, &shown).await,
         false => Ok(shown),
     }
-}
-
-pub(super) async fn shown(conn: &mut ServerConn, name: &TableName) -> Result<String, Stop> {
-    let create = conn.table_definition(&name.quoted()).await?;
-    Ok(schema::with_backticks(create))
 }
 
 /// The same for a table of which that was `shown`.
@@ -184,20 +179,19 @@ async fn shadow_of(
 ) -> Result<Shadow, Stop> {
     let (name, flavor) = (&table.name, sources.worker.flavor.get());
     let keeps = |c: &str| table.keeps(c);
-    let conn = sources.conn(shard).await?;
     if !table.is_view {
         let (of, shows) = ((&*name.database, &*name.table), |c: &str| table.shows(c));
         let made = |create: &str| {
             shadow((create, flavor), of, keeps, shows).map_err(|why| no_stand_in(name, why))
         };
-        let shown = shown(conn, name).await?;
+        let shown = sources.definition(shard, name).await?;
         let shadow = made(&shown)?;
         return match exact::may_be_inexact(&shadow.create) {
             true => made(&exactly(sources, shard, name, &shown).await?),
             false => Ok(shadow),
         };
     }
-    let view = name.quoted();
+    let (conn, view) = (sources.conn(shard).await?, name.quoted());
     let rows = conn.only_reading(async |conn| conn.column_definitions(&view).await);
     let rows = rows.await?;
     let is_outdated = |row: &Vec<String>| match &row[..] {

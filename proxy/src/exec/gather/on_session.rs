@@ -4,9 +4,11 @@ use super::answer::answer;
 use super::rows;
 use super::scratch::{Scratch, keep_out_of_the_log};
 use crate::exec::Run;
-use crate::session::{Done, Outcome, Session};
+use crate::session::transaction::{Open, Transaction};
+use crate::session::{Done, Outcome, Session, Stop};
 use errors::{AvailabilityError, ReadError};
 use router::plan::gather::GatherRoute;
+use shard::Begin;
 
 /// Rows are read over other connections: these see nothing of a transaction, wait for its locks, and have no
 /// moment in common.
@@ -45,9 +47,12 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
     let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
     let mut scratch = Scratch::of_session(s, branch)?;
     // Who ends it in the middle of an answer ends the connection with it.
-    let filled = rows::copy(s, &mut scratch, (route, None), run).await;
+    let pinned = |s: &Session| s.branches.iter().filter(|b| !b.pins.is_empty()).count();
+    let pinned_before = pinned(s);
+    let filled = fill(s, &mut scratch, route, run).await;
+    let had_lost = had_lost || pinned(s) < pinned_before;
     let done = match filled {
-        Ok(_) => answer(s, &mut scratch, run).await,
+        Ok(()) => answer(s, &mut scratch, run).await,
         Err(stop) => Err(stop),
     };
     if let Some(branch) = scratch.give_back(&s.worker).await {
@@ -58,4 +63,27 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
         shards: route.shards(),
         ..outcome
     })
+}
+
+/// Shared locks hold until all rows are read. That takes a transaction, whose waits are watched for deadlocks
+/// too; on the shard of the copies it has another connection.
+async fn fill(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    route: &GatherRoute,
+    run: Run<'_>,
+) -> Result<(), Stop> {
+    let shares = route.locks_rows() && !run.plan.traits.locking;
+    if shares {
+        s.branches.transaction = Transaction::Open(Open::by(Begin {
+            snapshot: false,
+            read_only: Some(true),
+        }));
+    }
+    let filled = rows::copy(s, scratch, (route, None), run).await;
+    if shares {
+        s.branches.rollback_all().await;
+        s.branches.release_idle();
+    }
+    filled.map(drop)
 }

@@ -24,7 +24,7 @@ pub(in crate::exec) struct Selected<'q> {
 
 impl<'q> Selected<'q> {
     /// A SELECT of a table, for a shard that the caller chooses.
-    pub(super) fn plain(select: &'q [u8], params: &'q [u16]) -> Self {
+    pub(in crate::exec) fn plain(select: &'q [u8], params: &'q [u16]) -> Self {
         Self {
             shards: &[],
             select,

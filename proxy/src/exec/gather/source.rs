@@ -8,10 +8,21 @@ use crate::session::Stop;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::ShardId;
+use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
 use shard::{Begin, ServerConn, Settings};
 use std::rc::Rc;
+
+/// Parts of sql_mode under which SHOW CREATE TABLE leaves out collations, AUTO_INCREMENT or ON UPDATE.
+const HIDING_MODES: [&str; 7] = [
+    "ANSI",
+    "DB2",
+    "MAXDB",
+    "ORACLE",
+    "POSTGRESQL",
+    "NO_FIELD_OPTIONS",
+    "NO_TABLE_OPTIONS",
+];
 
 /// Where rows come from.
 pub(in crate::exec) struct Sources<'s> {
@@ -83,7 +94,7 @@ impl<'s> Sources<'s> {
 
     /// Rows are read on other connections than the session's, whose snapshot they would fix, and with what
     /// its transaction has changed. `isolation` is the variable for that.
-    pub(super) fn beside_transaction(mut self, isolation: &'static str) -> Self {
+    pub(in crate::exec) fn beside_transaction(mut self, isolation: &'static str) -> Self {
         (self.of_session, self.one_view, self.beside) = (false, false, Some(isolation));
         let mut settings = (*self.settings).clone();
         settings.set("autocommit", "DEFAULT");
@@ -134,7 +145,7 @@ impl<'s> Sources<'s> {
     }
 
     /// Says whether shards compute what is asked for next.
-    pub(super) fn compute(&mut self, computes: bool) {
+    pub(in crate::exec) fn compute(&mut self, computes: bool) {
         self.computing = computes.then(|| {
             let mut settings = (*self.client.settings.plain).clone();
             settings.set_names("utf8mb4", None);
@@ -158,6 +169,30 @@ impl<'s> Sources<'s> {
             settings.restore(own, &self.settings);
         }
         self.computing = Some(self.interned(settings));
+    }
+
+    /// What SHOW CREATE TABLE says, whatever the session's sql_mode is.
+    pub(super) async fn definition(
+        &mut self,
+        shard: ShardId,
+        name: &TableName,
+    ) -> Result<String, Stop> {
+        let (before, defaults) = (self.computing.clone(), self.worker.shared.defaults());
+        let settings = before.as_ref().unwrap_or(&self.settings);
+        let mode = settings.get("sql_mode").filter(|mode| *mode != "DEFAULT");
+        let mut parts = mode.unwrap_or(defaults.sql_mode()).split([',', '\'']);
+        if parts.any(|part| HIDING_MODES.iter().any(|m| m.eq_ignore_ascii_case(part))) {
+            let mut settings = (**settings).clone();
+            settings.set("sql_mode", "''");
+            self.computing = Some(self.interned(settings));
+        }
+        let create = self
+            .conn(shard)
+            .await?
+            .table_definition(&name.quoted())
+            .await;
+        self.computing = before;
+        Ok(schema::with_backticks(create?))
     }
 
     /// The connections are those of the session's transaction.
@@ -261,7 +296,7 @@ impl<'s> Sources<'s> {
     }
 
     /// The same where a read may have failed: a connection with an answer due is closed.
-    pub(super) async fn abandon(&mut self) {
+    pub(in crate::exec) async fn abandon(&mut self) {
         let is_clean = |lease: &mut SideLease| lease.conn().is_ok_and(|conn| !conn.dirty);
         self.leases.retain_mut(|(_, lease)| is_clean(lease));
         if self.close().await.is_err() {

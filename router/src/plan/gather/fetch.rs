@@ -8,7 +8,7 @@ use crate::analyze::link::Link;
 use crate::analyze::restriction::Restriction;
 use crate::args::Args;
 use crate::plan::filter::FilterText;
-use catalog::{Table, TableName};
+use catalog::{SameName, Table, TableName};
 use sql::ident::{quote_name, quote_qualified};
 use std::collections::BTreeSet;
 
@@ -19,6 +19,8 @@ const USES_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct TableUse {
     instance: TableInstanceId,
+    /// Other instances, which need no rows but these.
+    followers: Vec<TableInstanceId>,
     restrictions: Vec<Restriction>,
     links: Vec<Link>,
     first: Option<FirstRows>,
@@ -81,6 +83,7 @@ impl Uses {
             let leads_here = |l: &&Link| l.to.0 == instance && (is_alone || has_key);
             TableUse {
                 instance,
+                followers: Vec::new(),
                 restrictions: a.restrictions(instance),
                 links: links.iter().filter(leads_here).cloned().collect(),
                 // Rows of another use could tie with the first ones, and lack their partners.
@@ -127,6 +130,36 @@ impl Uses {
         self.0.iter().map(|u| u.instance).collect()
     }
 
+    /// Leaves the use of one instance alone if all others are joined to it by the whole primary key, and so
+    /// need no further rows. False if they are not.
+    pub(super) fn follow(&mut self, a: &Analysis<'_>, leader: TableInstanceId) -> bool {
+        let table = a.instances[leader].table();
+        let mut keys = table.into_iter().flat_map(|t| &t.definition.unique_keys);
+        let Some(primary) = keys.find(|k| k.name == "PRIMARY") else {
+            return false;
+        };
+        // Two uses of a query of WITH could each give a part of the key.
+        if primary.columns.len() > 1 && a.queries.iter().any(|q| !q.ctes.is_empty()) {
+            return false;
+        }
+        let is_joined = |own: &TableUse| {
+            primary.columns.iter().all(|column| {
+                let mut links = own.links.iter().filter(|l| l.from.0 == leader);
+                links.any(|l| l.from.1.is_name(column) && l.to.1.is_name(column))
+            })
+        };
+        let others = self.0.iter().filter(|u| u.instance != leader);
+        if !others.clone().all(is_joined) {
+            return false;
+        }
+        let followers = Vec::from_iter(others.map(|u| u.instance));
+        self.remove(a, &followers);
+        for own in &mut self.0 {
+            own.followers.clone_from(&followers);
+        }
+        true
+    }
+
     /// The fetches with the values of an execution: one for each use where links may help, else one for all.
     /// Conditions that need the session are sent only `with_session`.
     pub(super) fn fetches(&self, args: &Args<'_>, with_session: bool) -> Vec<TableFetch> {
@@ -171,7 +204,7 @@ impl TableUse {
             filter = Some(first_of_each(rows, table, filter));
         }
         TableFetch {
-            serves: vec![self.instance],
+            serves: [&[self.instance][..], &self.followers].concat(),
             filter,
             links: self.links.clone(),
             first: first.and_then(|f| Some(order_and_limit(&f.order, rows_of(f, args)?))),

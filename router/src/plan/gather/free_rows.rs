@@ -1,5 +1,5 @@
-//! FOR UPDATE SKIP LOCKED on a reference table: its rows are free if they are on every shard. They are named
-//! by their primary keys, since each shard would skip other ones.
+//! FOR UPDATE with SKIP LOCKED or LIMIT on a reference table: its rows are free if they are on every shard.
+//! They are named by their primary keys, since each shard would skip or take other ones.
 
 use super::schedule::TableRead;
 use crate::plan::filter::FilterText;
@@ -12,19 +12,22 @@ use sql::ident::quote_name;
 pub struct FreeRows<'r> {
     read: TableRead<'r>,
     literals: KeyLiterals,
+    lock: &'r [u8],
 }
 
 impl<'r> FreeRows<'r> {
-    /// `None` unless the read skips locked rows of a reference table.
-    pub fn of(read: &TableRead<'r>, catalog: &Catalog) -> Option<Self> {
+    /// `None` unless the read skips locked rows of a reference table, or locks its first ones.
+    pub fn of(read: &TableRead<'r>, catalog: &Catalog, lock: &'r [u8]) -> Option<Self> {
         let (copied, name) = (read.copied, &read.copied.table.name);
-        if copied.also_locked_on.is_empty() || !copied.skips_locked() {
+        let has_choice = copied.skips_locked() || read.fetch.first.is_some();
+        if copied.also_locked_on.is_empty() || !has_choice {
             return None;
         }
         let definition = &catalog.tables.get(name)?.definition;
         Some(Self {
             literals: KeyLiterals::of_primary_key(&name.table, definition)?,
             read: read.clone(),
+            lock,
         })
     }
 
@@ -42,7 +45,7 @@ impl<'r> FreeRows<'r> {
         }
         let hint = self.read.index_hint(indexes);
         let select = read.select_list(&self.list(), &[], &hint);
-        [&select[..], b" ", &read.copied.lock].concat()
+        [&select[..], b" ", self.lock].concat()
     }
 
     /// For the other shards: these rows.
@@ -51,7 +54,7 @@ impl<'r> FreeRows<'r> {
         let (keys, count) = (self.literals.any_of(rows), rows.len());
         let select =
             format!("SELECT {list} FROM {table} FORCE INDEX (PRIMARY) WHERE {keys} LIMIT {count} ");
-        [select.as_bytes(), &self.read.copied.lock].concat()
+        [select.as_bytes(), self.lock].concat()
     }
 
     /// For the key alone a server would go through the whole index of a small table, and lock it.

@@ -170,7 +170,7 @@ impl GatherRoute {
 impl Gather {
     /// The tables alone, to see what a query gives.
     pub fn without_rows(&self, cx: &RouteContext<'_>) -> Result<GatherRoute, Refusal> {
-        let mut route = self.route(cx)?;
+        let mut route = self.with_any_limit().route(cx)?;
         for copied in &mut route.tables {
             copied.fetches.clear();
         }
@@ -225,11 +225,14 @@ impl Gather {
 
     /// Where it would run, whatever its LIMIT turns out to be.
     pub(in crate::plan) fn scratch(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
-        let any_limit = Self {
+        Some(self.with_any_limit().route(cx).ok()?.scratch)
+    }
+
+    fn with_any_limit(&self) -> Self {
+        Self {
             skips_to_limit: false,
             ..self.clone()
-        };
-        any_limit.route(cx).ok().map(|route| route.scratch)
+        }
     }
 
     /// The route of a join with LIMIT and SKIP LOCKED, if it locks no more than the first rows of one table

@@ -41,6 +41,8 @@ pub struct TableRead<'r> {
     pub(super) locked: Vec<(ShardId, String)>,
     /// The filter has values of other tables.
     is_looked_up: bool,
+    /// ORDER BY and LIMIT of the fetch.
+    first: Option<&'r str>,
 }
 
 impl<'r> TableRead<'r> {
@@ -53,6 +55,15 @@ impl<'r> TableRead<'r> {
             fetch,
             locked: Vec::new(),
             is_looked_up: false,
+            first: fetch.first.as_deref(),
+        }
+    }
+
+    /// The read of all rows that the first ones are chosen from.
+    pub fn without_limit(&self) -> Self {
+        Self {
+            first: None,
+            ..self.clone()
         }
     }
 
@@ -129,7 +140,7 @@ impl<'r> TableRead<'r> {
             let numbers: Vec<String> = order.iter().map(|n| (n + 1).to_string()).collect();
             out.extend_from_slice(format!("ORDER BY {} ", numbers.join(", ")).as_bytes());
         }
-        out.extend_from_slice(self.fetch.first.as_deref().unwrap_or(NO_LIMIT).as_bytes());
+        out.extend_from_slice(self.first.unwrap_or(NO_LIMIT).as_bytes());
         out
     }
 

@@ -1,0 +1,48 @@
+//! Reads that mean the same under sql_mode ORACLE.
+
+use super::is_word;
+use crate::lexer::{Op, Token, TokenKind};
+
+/// Words that this grammar reads in its own way, or that bring in other queries.
+const OTHER_WORDS: [&str; 12] = [
+    "ROWNUM",
+    "SYSDATE",
+    "NEXTVAL",
+    "CURRVAL",
+    "SQLCODE",
+    "SQLERRM",
+    "MINUS",
+    "UNION",
+    "INTERSECT",
+    "EXCEPT",
+    "UNIQUE",
+    "WITH",
+];
+/// In front of a parenthesis these call nothing.
+const BEFORE_PARENTHESIS: [&str; 6] = ["WHERE", "ON", "AND", "OR", "NOT", "IN"];
+
+/// True for one SELECT of nothing but names, values, comparisons, lists and logic.
+pub fn is_plain_select(text: &[u8], tokens: &[Token]) -> bool {
+    let is = |at, words: &[&str]| {
+        words
+            .iter()
+            .any(|w| is_word(text, tokens, at, w.as_bytes()))
+    };
+    let is_plain = |at: usize| match tokens[at].kind {
+        TokenKind::Word => !is(at, &OTHER_WORDS) && !is(at, &["SELECT"]),
+        TokenKind::QuotedName | TokenKind::Param => true,
+        TokenKind::Op(Op::LParen) => {
+            is(at - 1, &BEFORE_PARENTHESIS) || tokens[at - 1].kind == TokenKind::Op(Op::LParen)
+        }
+        TokenKind::Op(_) => {
+            let signs = [
+                "=", "<", ">", "<=", ">=", "<>", "!=", ",", ".", "*", "-", ")", ";",
+            ];
+            signs
+                .iter()
+                .any(|s| text.get(tokens[at].range()) == Some(s.as_bytes()))
+        }
+        _ => tokens[at].is_literal(),
+    };
+    is(0, &["SELECT"]) && (1..tokens.len()).all(is_plain)
+}
