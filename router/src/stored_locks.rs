@@ -1,7 +1,7 @@
 //! FOR UPDATE inside of a routine, a trigger, an event or a view. It runs inside one server, and would lock
 //! reference rows there alone.
 
-use crate::names::named;
+use crate::names::{named, stands_for_table};
 use crate::traits::is_word;
 use crate::views::shows_reference;
 use catalog::Catalog;
@@ -39,15 +39,39 @@ fn locked_reference(
     let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
     let mut clauses = (1..tokens.len()).filter(|at| is(at - 1, b"FOR") && is(*at, b"UPDATE"));
     clauses.find_map(|at| {
-        let names = named(
-            catalog,
-            database,
-            text,
-            &locked_part(text, &tokens[..at - 1]),
-        );
+        let part = locked_part(text, &tokens[..at - 1]);
+        let names = named(catalog, database, text, &table_names(text, &part));
         let table = names.tables.iter().find(|t| shows_reference(catalog, t))?;
         Some(table.name.to_string())
     })
+}
+
+/// The names that stand where a table may: columns and variables are often called as reference tables are.
+fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
+    let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
+    let is_op = |at: usize, op| tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let (mut names, mut is_in_from, mut around) = (Vec::new(), false, Vec::new());
+    for at in 1..tokens.len() {
+        let before = at - 1;
+        if is_op(before, Op::LParen) {
+            around.push(std::mem::take(&mut is_in_from));
+        } else if is_op(before, Op::RParen) {
+            is_in_from = around.pop().unwrap_or(false);
+        } else if is(before, b"FROM") || is(before, b"JOIN") {
+            is_in_from = true;
+        } else if is(before, b"WHERE") || is(before, b"SELECT") {
+            is_in_from = false;
+        }
+        // A list of tables goes on behind any condition or index hint.
+        let may_be_table = is_in_from && is_op(before, Op::Comma)
+            || is(before, b"OJ")
+            || stands_for_table(text, tokens, at) && !is(before, b"INTO");
+        if may_be_table {
+            let length = if is_op(at + 1, Op::Dot) { 3 } else { 1 };
+            names.extend(tokens[at..].iter().take(length));
+        }
+    }
+    names
 }
 
 /// The tokens of the SELECT that ends with these, without its subqueries in conditions and values, which its

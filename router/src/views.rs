@@ -321,7 +321,13 @@ pub(crate) fn changed_through(
 ) -> Result<Option<UpdatableView>, Refusal> {
     let (ctx, named) = (read.ctx, &read.names.tables);
     let is_it = |t: &&Arc<Table>| is_spread(ctx.catalog, t);
+    let is_known = |name: &sql::ObjectName| {
+        let database = name.database.as_deref().or(ctx.database);
+        database.is_some_and(|d| ctx.catalog.table(d, &name.name).is_some())
+    };
     let view = match statement {
+        // A temporary table is not among the named ones.
+        Statement::Insert(Some(insert)) if !is_known(&insert.table) => None,
         // What it fills is named first; others are read.
         Statement::Insert(_) | Statement::Load(_) => named.first().filter(is_it).cloned(),
         Statement::Update | Statement::Delete if named.iter().any(|t| is_it(&t)) => {

@@ -12,6 +12,15 @@ refused: SELECT * FROM parts UNION ALL SELECT id, w, w FROM u
 refused: SELECT part INTO @part FROM parts WHERE id = 1
 refused: SELECT id FROM parts ORDER BY part * 1000000
 refused: SELECT part AS p FROM parts ORDER BY p * 1000000
+CREATE VIEW sevenths AS SELECT id, d, d / 7 AS part FROM t
+CREATE TEMPORARY TABLE kept (w DECIMAL(20,10))
+INSERT INTO kept SELECT d FROM sevenths
+SELECT part FROM sevenths JOIN kept ON w = d ORDER BY part
+refused: INSERT INTO kept SELECT part FROM sevenths
+SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED
+refused: INSERT INTO kept SELECT part FROM sevenths
+SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ
+DROP TEMPORARY TABLE kept
 CREATE VIEW squares AS SELECT t.id, x, x * x AS square, ROUND(x * x, 1) AS rounded FROM t JOIN u ON t.g = u.id
 SELECT id, x * 1000, rounded * 1000 FROM squares ORDER BY id
 refused: SELECT square FROM squares

@@ -2,11 +2,18 @@
 //! shard could come to other rows.
 
 use crate::cluster::{Cluster, connect, error_of};
+use crate::gather::number_when;
 use crate::locked_changes::changed;
 use crate::locked_references::{effect, fill, kept_out};
 use crate::locked_rows::{Site, sites};
 use crate::objects::{run, shards};
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// For what must happen, however slow the machine is.
+const PATIENCE: Duration = Duration::from_secs(40);
 
 #[tokio::test]
 async fn joins_with_reference_rows_need_no_copies() {
@@ -122,6 +129,13 @@ async fn stored_code_cannot_lock_reference_rows_for_update() {
         "CREATE FUNCTION a() RETURNS INT RETURN (SELECT 1 FROM (one JOIN of_r USING (id)) FOR UPDATE)",
         "CREATE PROCEDURE a() SELECT n FROM r UNION ALL SELECT n FROM one FOR UPDATE",
         "CREATE TRIGGER a BEFORE INSERT ON one FOR EACH ROW SET NEW.n = (SELECT n FROM r FOR UPDATE)",
+        "CREATE PROCEDURE a() SELECT 1 FROM one JOIN one x ON x.n IN (1, 2), r WHERE r.n FOR UPDATE",
+        "CREATE PROCEDURE a() SELECT 1 FROM (r, one) FOR UPDATE",
+        "CREATE PROCEDURE a() SELECT 1 FROM { OJ r LEFT JOIN one USING (id) } FOR UPDATE",
+        &format!(
+            "CREATE PROCEDURE a() SELECT 1 FROM one, `{}`.`r` FOR UPDATE",
+            site.database
+        ),
         "CREATE VIEW a AS SELECT n FROM one WHERE id IN (SELECT id FROM r FOR UPDATE)",
     ] {
         let (code, text) = error_of(&mut c, sql).await;
@@ -137,6 +151,111 @@ async fn stored_code_cannot_lock_reference_rows_for_update() {
         "CREATE PROCEDURE a() BEGIN SELECT n FROM r LOCK IN SHARE MODE; SELECT n FROM one FOR UPDATE; END",
         "CREATE PROCEDURE b() SELECT n FROM one WHERE id IN (SELECT id FROM r) FOR UPDATE",
         "CREATE PROCEDURE c() IF (SELECT 1 FROM r LIMIT 1) THEN SELECT n FROM one FOR UPDATE; END IF",
+        // Columns, aliases and variables may be called as a reference table is.
+        "CREATE TABLE own (id INT PRIMARY KEY, r INT)",
+        "CREATE PROCEDURE d(OUT r INT) SELECT o.r INTO r FROM own o WHERE (o.r = 1 OR r = 2) FOR UPDATE",
+        "CREATE TEMPORARY TABLE made SELECT id, r FROM own WHERE r > 0 ORDER BY id, r FOR UPDATE",
     ];
     run(&mut c, &allowed).await;
+}
+
+#[tokio::test]
+async fn tables_of_one_name_from_two_databases_are_locked() {
+    let ([site, _], [far, _]) = tokio::join!(sites(), sites());
+    tokio::join!(fill(&site), fill(&far));
+    let (own, far) = (&site.database, &far.database);
+    let sql = format!(
+        "SELECT k.id FROM k JOIN {own}.r ON {own}.r.id = k.n JOIN {far}.r ON {far}.r.id = k.n \
+         WHERE k.id = 6 FOR UPDATE"
+    );
+    let (rows, waiting) = effect(&site, &sql).await;
+    assert_eq!(rows, [6]);
+    let shared = waiting.iter().filter(|w| w.contains("SHARE MODE"));
+    assert!(shared.count() >= 5, "{waiting:?}");
+}
+
+#[tokio::test]
+async fn a_join_that_waits_for_a_row_that_it_passes_can_give_way() {
+    let [site, _] = sites().await;
+    fill(&site).await;
+    let (mut c, mut other) = site.pair().await;
+    let make =
+        "CREATE TABLE g (a INT, b INT, n INT, PRIMARY KEY (a, b)) COMMENT 'shard by hash(a)'";
+    run(&mut c, &[make]).await;
+    let rows = Vec::from_iter((1..=16).map(|a| format!("({a}, 1, 1), ({a}, 2, 0)"))).join(", ");
+    run(&mut c, &[&format!("INSERT INTO g VALUES {rows}"), "BEGIN"]).await;
+    let [_, mut second] = shards().await;
+    run(&mut second, &[&format!("USE {}", site.database)]).await;
+    let a: Option<u32> = second.query_first("SELECT MIN(a) FROM g").await.unwrap();
+    let a = a.unwrap();
+    let change = format!("UPDATE g SET n = -1 WHERE a = {a} AND b = 2");
+    run(&mut other, &["BEGIN", "UPDATE k SET n = n + 1", &change]).await;
+    let join = format!(
+        "SELECT 1 FROM g STRAIGHT_JOIN r FORCE INDEX (PRIMARY) ON r.id = g.n WHERE a = {a} FOR UPDATE"
+    );
+    let close_circle = async {
+        until_locked(&mut second, "r WHERE id = 1").await;
+        changed(&mut other, "SELECT 1 FROM r WHERE id = 1 FOR UPDATE").await
+    };
+    let close_circle = timeout(PATIENCE, close_circle);
+    let (joined, locked) = tokio::join!(changed(&mut c, &join), close_circle);
+    assert_eq!((joined, locked), (Err(1213), Ok(Ok(0))));
+    run(&mut other, &["ROLLBACK"]).await;
+}
+
+/// Waits until one of these rows has an exclusive lock on a shard.
+async fn until_locked(shard: &mut Conn, rows: &str) {
+    let probe = format!("SELECT 1 FROM {rows} LOCK IN SHARE MODE NOWAIT");
+    while changed(shard, &probe).await.is_ok() {
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn the_end_of_an_answer_says_what_became_of_its_locks() {
+    let [site, _] = sites().await;
+    fill(&site).await;
+    let (mut c, mut other) = site.pair().await;
+    let [mut first, mut second] = shards().await;
+    for shard in [&mut first, &mut second] {
+        run(shard, &[&format!("USE {}", site.database)]).await;
+    }
+    let row = first.query_first("SELECT id, n FROM k").await.unwrap();
+    let (id, n): (u32, u32) = row.unwrap();
+    let join = "FROM k JOIN r ON r.id = k.n WHERE k.id =";
+    for begin in ["BEGIN", "DO 0"] {
+        run(&mut c, &[begin]).await;
+        let sql = format!("SELECT r.n + ?, 1 / 0 {join} ? ORDER BY r.n + ? FOR UPDATE");
+        let rows: Vec<(u32, Option<u32>)> = c.exec(sql, (100, id, 200)).await.unwrap();
+        assert_eq!((rows, c.get_warnings()), (vec![(n + 100, None)], 1));
+        let left = c.query_first("SELECT FOUND_ROWS(), @@warning_count").await;
+        assert_eq!(left.unwrap(), Some((1, 1)));
+
+        run(&mut c, &["ROLLBACK", begin]).await;
+        let share = format!("SELECT 1 FROM r WHERE id = {n} LOCK IN SHARE MODE");
+        run(&mut second, &["BEGIN", &share]).await;
+        for from in [format!("{join} {id}"), format!("FROM r WHERE id = {n}")] {
+            let sql = format!("SELECT r.n {from} FOR UPDATE");
+            let refused = c.query::<u32, _>(format!("{sql} NOWAIT")).await;
+            assert!(refused.unwrap_err().to_string().contains("1205"), "{sql}");
+            let (kill, mut watcher) = (format!("KILL QUERY {}", c.id()), shards().await);
+            let running = format!(
+                "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT%FOR UPDATE' \
+                 AND (DB = '{0}' OR INFO LIKE '%`{0}`%')",
+                site.database
+            );
+            let end = async {
+                number_when(&mut watcher[1], &running, |n| n > 0).await;
+                run(&mut other, &[&kill]).await;
+            };
+            let (killed, ()) = tokio::join!(c.query::<u32, _>(&sql), end);
+            assert!(killed.unwrap_err().to_string().contains("1317"), "{sql}");
+            number_when(&mut watcher[1], &running, |n| n == 0).await;
+        }
+        let is_open = c.query_first("SELECT @@in_transaction").await.unwrap();
+        assert_eq!(is_open, Some(begin == "BEGIN"));
+        run(&mut second, &["ROLLBACK"]).await;
+        run(&mut c, &["ROLLBACK"]).await;
+        assert_eq!(kept_out(&mut other, &site).await, [""; 0]);
+    }
 }

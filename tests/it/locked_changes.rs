@@ -60,6 +60,8 @@ pub async fn temporary_tables_wait(sites: &[Site; 2]) {
                 // `id` is that of the temporary table.
                 "INSERT INTO own SELECT v FROM u WHERE EXISTS (SELECT 1 FROM ids WHERE id = 7) AND v < 50",
                 "INSERT INTO own SELECT id FROM u RIGHT JOIN ids USING (id) WHERE id < 20",
+                "INSERT INTO own SELECT v FROM u JOIN ids USING (id) ORDER BY u.id DESC LIMIT 1",
+                "INSERT INTO own SELECT v FROM u WHERE id IN (SELECT id FROM ids) ORDER BY v DESC LIMIT 1",
             ] {
                 seen.push((sql, changed(&mut c, sql).await));
             }

@@ -13,7 +13,7 @@ use errors::ReadError;
 use router::Refusal;
 use router::names::named;
 use router::plan::TemporaryPlan;
-use router::plan::gather::{check_unlocked, gather_of, shared_gather_of};
+use router::plan::gather::{check_unlocked, gather_of, stored_gather_of};
 use router::traits::is_word;
 use shard::{ServerConn, ShardError, TextRow};
 use sql::splice::Splices;
@@ -226,8 +226,9 @@ async fn on_connection(s: &mut Session, home: ShardId, at: usize, run: Run<'_>) 
     let ctx = s.client.plan_context(&s.worker, run.catalog);
     check_unlocked(query, &lexed)?;
     // Servers lock what a subquery among the values reads under every level.
-    let gather = match run.plan.traits.changes_rows && (at == 0 || locks_gaps(s)) {
-        true => shared_gather_of(ctx, (run.text, &run.lexed.tokens), at)?,
+    let shares = at == 0 || locks_gaps(s);
+    let gather = match run.plan.traits.changes_rows {
+        true => stored_gather_of(ctx, (run.text, &run.lexed.tokens), at, shares)?,
         false => gather_of(ctx, query, &lexed)?,
     };
     let mut route = gather.route(&run.route_context(s))?;

@@ -208,11 +208,13 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
     read.copies(Vec::new(), None, why)
 }
 
-/// What is copied, with shared locks, for an INSERT into a temporary table whose rows begin at token `from`.
-pub fn shared_gather_of(
+/// What is copied for an INSERT into a temporary table whose rows begin at token `from`; with shared locks if
+/// it `shares`.
+pub fn stored_gather_of(
     ctx: PlanContext<'_>,
     (text, tokens): (&[u8], &[Token]),
     from: usize,
+    shares: bool,
 ) -> Result<Gather, Refusal> {
     let query = tokens.get(from..).unwrap_or_default();
     let names = named(ctx.catalog, ctx.database, text, query);
@@ -224,7 +226,10 @@ pub fn shared_gather_of(
         names: &names,
     };
     let why = "its rows go to a temporary table".to_string();
-    read.check_quotients(None, Selected::Shown, &why)?;
+    read.check_view_values(None, Selected::Stored, &why)?;
+    if !shares {
+        return read.copies(Vec::new(), None, why);
+    }
     // Without its conditions whole tables would be locked.
     let parsed = sql::parse::parse(text, tokens, ctx.mode).ok();
     let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, tokens, p));

@@ -9,7 +9,7 @@ use super::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use super::lock_clause::TableLock;
 use crate::analyze::Analysis;
 use crate::args::Args;
-use catalog::{Placement, TableName};
+use catalog::{Placement, SameName, TableName};
 use sql::TokenRange;
 use sql::ident::quote_name;
 
@@ -64,6 +64,11 @@ impl Read<'_> {
         for instance in &a.instances {
             let table = instance.table().filter(|t| !t.is_view())?;
             let is_reference = table.placement == Placement::Reference;
+            // Tables of two databases may have one name, by which the queries cannot name their columns.
+            let aliases = a.instances.iter().map(|i| &i.alias);
+            if aliases.filter(|n| n.is_name(&instance.alias)).count() > 1 {
+                return None;
+            }
             match KeyLiterals::of_primary_key(&instance.alias, &table.definition) {
                 Some(key) => tables.push(NamedRows {
                     name: table.name.clone(),

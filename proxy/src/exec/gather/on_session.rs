@@ -83,6 +83,10 @@ async fn fill(
     let filled = rows::copy(s, scratch, (route, None), run).await;
     if shares {
         s.branches.rollback_all().await;
+        if filled.is_ok() {
+            // Its connections go to other sessions, whose waits must not count as those of this statement.
+            s.branches.watch = None;
+        }
         s.branches.release_idle();
     }
     filled.map(drop)
