@@ -54,6 +54,12 @@ impl Cluster {
         self.meta.watch().borrow().clone()
     }
 
+    /// How text is read for the shards.
+    pub(crate) fn flavor(&self) -> sql::Flavor {
+        let lower_case = self.catalog().lower_case_names;
+        self.shards.flavor().with_lower_case_names(lower_case)
+    }
+
     /// True if each shard of the catalog can be used here.
     fn has_shards(&self) -> bool {
         let catalog = self.catalog();

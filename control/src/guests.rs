@@ -22,7 +22,7 @@ pub(crate) fn follow<'a>(
         let is_it = |h: &&ShardHandle| is_at(&h.login, guest);
         let handle = match (known.get(&guest.name).filter(is_it), account(&guest.name)) {
             (Some(handle), _) => Ok(handle.clone()),
-            (None, Some(account)) => watched(account, guest, timing),
+            (None, Some(account)) => watched(account, guest, &cluster.shards.kind, timing),
             (None, None) => Err("no account for it: add [new_shards] to the configuration".into()),
         };
         match handle {
@@ -45,6 +45,7 @@ fn is_at(login: &Login, guest: &Shard) -> bool {
 fn watched(
     account: &ShardConfig,
     guest: &Shard,
+    kind: &ServerKind,
     (timeouts, checks): (Timeouts, HealthTiming),
 ) -> Result<ShardHandle, String> {
     let mut login = account.strongest(timeouts)?;
@@ -55,8 +56,7 @@ fn watched(
         manager: None,
         health: Arc::default(),
     };
-    // It has no say in the kind of the shards.
-    let (health, own_kind) = (Arc::downgrade(&handle.health), ServerKind::default());
+    let (health, own_kind) = (Arc::downgrade(&handle.health), kind.of_guest());
     tokio::task::spawn_local(keep_checking(health, login, own_kind, checks));
     Ok(handle)
 }

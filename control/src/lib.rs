@@ -15,6 +15,7 @@ mod health;
 mod import;
 mod inspect;
 mod machine;
+mod name_case;
 mod orders;
 mod owner;
 mod prepare;

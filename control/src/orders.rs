@@ -106,13 +106,21 @@ impl Orders {
         self.visits.transaction(name)
     }
 
+    /// The name of a database or table as the catalog would have it.
+    pub fn name_as_kept(&self, name: &str) -> String {
+        sql::name_case::as_kept(name, self.cluster.catalog().lower_case_names).into_owned()
+    }
+
     /// Carries an order out in somebody's name, or says what it would do.
     pub async fn carry_out(&self, who: &str, asked: OrderRequest) -> Result<OrderReply, MetaError> {
         let OrderRequest {
-            order,
+            mut order,
             dry_run,
             expected_epoch,
         } = asked;
+        for name in order.names_mut() {
+            *name = self.name_as_kept(name);
+        }
         if let Order::AimReshard { job, goal } = order {
             self.check_not_paused(job, goal)?;
         }
@@ -482,7 +490,7 @@ impl Orders {
     /// Reads a sharding clause.
     fn rule(&self, clause: &str) -> Result<Rule, String> {
         let (text, mode) = (clause.as_bytes(), sql::LexMode::default());
-        let flavor = self.cluster.shards.flavor();
+        let flavor = self.cluster.flavor();
         let lexed = sql::Lexed::new(text, mode, flavor).map_err(|e| e.to_string())?;
         let rule = parse_rule(&mut sql::cursor::Cursor::new(text, &lexed.tokens, mode));
         rule.map_err(|e| e.to_string())

@@ -93,8 +93,11 @@ pub(crate) async fn probe(
         };
         let finding = Finding::new(Severity::Critical, &subject, text, advice);
         out.extend((!advice.is_empty()).then_some(finding));
-        if !as_guest && let Ok(defaults) = ServerDefaults::of(&mut conn).await {
-            let why = cluster.shards.kind.differs_in(&account.name, &defaults);
+        if let Ok(defaults) = ServerDefaults::of(&mut conn).await {
+            let kind = &cluster.shards.kind;
+            let why = kind.differs_in(&account.name, &defaults);
+            let names = kind.name_case().differs(defaults.has_lower_case_names());
+            let why = names.or(why.filter(|_| !as_guest));
             out.extend(why.map(|why| set_up_wrongly(&subject, why)));
         }
     }

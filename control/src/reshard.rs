@@ -58,7 +58,7 @@ pub(crate) async fn start(
     let catalog = cluster.catalog();
     let state = cluster.meta.state().await?;
     check_versions(&state)?;
-    let flavor = cluster.shards.flavor();
+    let flavor = cluster.flavor();
     let weighed = weighed(cluster, &catalog, &wanted.what).await?;
     let crossing = crossing(&catalog, &wanted).map_err(refused)?;
     let across = Across::ask(cluster, &catalog, crossing, &wanted.guests).await;

@@ -1,10 +1,11 @@
 //! The shards of a proxy: from configuration and catalog to handles, at the start and as they change.
 
 use crate::accounts::OwnAccounts;
-use crate::{Cluster, Orders, ShardConfig, guests, owner, prepare};
+use crate::{Cluster, Orders, ShardConfig, guests, name_case, owner, prepare};
 use admin_types::order::{Order, OrderRequest};
 use catalog::Catalog;
 use meta::Service;
+use meta_client::MetaService;
 use shard::account::Manager;
 use shard::{HealthTiming, InstanceHealth, ServerKind, ShardDirectory, ShardHandle, Timeouts};
 use std::collections::HashMap;
@@ -136,7 +137,7 @@ pub async fn open(
         prepare_account(&handle, own, service).await;
         shards.insert(s.name.clone(), handle);
     }
-    let kind = ServerKind::default();
+    let kind = first_kind(&*meta, &shards).await;
     for s in configured {
         if let Some(handle) = shards.get(&s.name) {
             watch_health(handle, &kind, timing.health).await;
@@ -144,6 +145,18 @@ pub async fn open(
     }
     let directory = ShardDirectory::new(shards, kind, own.book.clone());
     Ok((directory, later))
+}
+
+/// What servers are checked against. A new cluster takes lower_case_table_names from them here.
+async fn first_kind(meta: &dyn MetaService, shards: &HashMap<String, ShardHandle>) -> ServerKind {
+    let (kind, catalog) = (ServerKind::default(), meta.watch().borrow().clone());
+    let case = kind.name_case();
+    if catalog.databases.is_empty() && !catalog.lower_case_names {
+        name_case::ask(shards.values(), case).await;
+        name_case::settle(meta, case).await;
+    }
+    case.follow(meta.watch().borrow().lower_case_names);
+    kind
 }
 
 /// Adds shards that could not be added when the proxy started, each as soon as the cluster takes it.
@@ -237,6 +250,12 @@ impl Follow {
             guests::follow((&self.cluster, &catalog), |name| self.account(name), timing);
             loop {
                 let reached = self.cluster.proxy.epoch();
+                let case = self.cluster.shards.kind.name_case();
+                // No server is used before every worker reads names as it does.
+                if reached >= catalog.epoch {
+                    case.follow(catalog.lower_case_names);
+                }
+                name_case::settle(&*self.cluster.meta, case).await;
                 let draining = self.service.alive(self.clients, reached).await;
                 self.cluster.proxy.drain(draining);
                 let number = self.service.registered().number;

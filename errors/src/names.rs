@@ -20,11 +20,18 @@ area! {
     DatabaseNotUtf8 = ER_BAD_DB_ERROR, Mistake, No: "Unknown database: the name is not UTF-8";
 
     /// A name with letters beyond ASCII, in a statement on tables with rows on several shards, in one that
-    /// changes structure, or where the catalog has such names too. Names are UTF-8 in the catalog: SET NAMES
-    /// utf8mb4 first. Strings may be in any character set.
+    /// changes structure, where the catalog has such names too, or where the servers have
+    /// lower_case_table_names=1. Names are UTF-8 in the catalog: SET NAMES utf8mb4 first. Strings may be in
+    /// any character set.
     NotUtf8 = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "names with letters beyond ASCII are read in UTF-8 only, and this connection's character set is \
          another; SET NAMES utf8mb4";
+
+    /// The servers have lower_case_table_names=1, and a name has a capital that versions of them fold
+    /// differently, or to a letter of ASCII (`İ`, the Kelvin sign). Which table it means is not sure.
+    UnsureCapital { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "the name {name} has a capital that servers with lower_case_table_names=1 do not all fold alike; \
+         write it in small letters";
 
     /// A table is named without its database, and the session has no current one: USE a database, or
     /// write `database.table`.

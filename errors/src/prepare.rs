@@ -7,7 +7,8 @@ area! {
     UnknownHandler { handler: String, command: &'static str } = ER_UNKNOWN_STMT_HANDLER, Mistake, No:
         "Unknown prepared statement handler ({handler}) given to {command}";
 
-    /// PREPARE has a text for one shard, and its tables are elsewhere by now: PREPARE it again.
+    /// PREPARE has a text for one shard, and its tables are elsewhere by now: PREPARE it again. Or a
+    /// statement was prepared before the servers got another lower_case_table_names.
     NeedsPrepare = ER_NEED_REPREPARE, Aborted, Statement:
         "Prepared statement needs to be re-prepared";
 

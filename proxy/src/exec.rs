@@ -201,6 +201,17 @@ pub(crate) fn plan_again(
     lexed: &Lexed,
 ) -> (Rc<CachedPlan>, Lexed) {
     let mut lexed = lexed.clone();
+    if !lexed.is_for(catalog.lower_case_names) {
+        // It is refused; the cache may have a plan for the same text as it is read now.
+        let plan = new_plan(
+            worker,
+            client,
+            catalog,
+            (text, &lexed),
+            StoredCalls::Unknown,
+        );
+        return (plan, lexed);
+    }
     let settings = lexed.key.iter().rposition(|b| *b == 0xff);
     lexed.key.truncate(settings.unwrap_or(0));
     (plan(worker, client, catalog, text, &mut lexed), lexed)

@@ -89,7 +89,7 @@ pub(crate) struct Worker {
     pads: RefCell<HashMap<String, Option<Pad>>>,
     /// Texts whose places as keys servers have said.
     pub text_keys: Rc<TextKeys>,
-    /// How version comments are read.
+    /// How version comments and names are read.
     pub flavor: Cell<Flavor>,
     /// Of sessions that have set none.
     pub default_isolation: Cell<shard::Isolation>,
@@ -190,6 +190,9 @@ impl Worker {
             let moving = self.moving().next(&catalog);
             self.moving.replace(moving.into());
             self.shared.worker_reached(self.index, catalog.epoch);
+            let flavor = self.flavor.get();
+            self.flavor
+                .set(flavor.with_lower_case_names(catalog.lower_case_names));
             *self.catalog.borrow_mut() = catalog;
             self.plans.borrow_mut().clear();
         }
@@ -210,7 +213,9 @@ impl Worker {
     }
 
     fn refresh_modes(&self) {
-        self.flavor.set(self.shared.flavor());
+        let lower_case = self.catalog.borrow().lower_case_names;
+        let flavor = self.shared.flavor();
+        self.flavor.set(flavor.with_lower_case_names(lower_case));
         self.default_isolation.set(self.shared.default_isolation());
         let defaults = self.shared.defaults();
         self.default_id_steps.set(defaults.id_steps());

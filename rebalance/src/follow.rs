@@ -4,6 +4,7 @@
 use crate::Trouble;
 use crate::names::MOVE_DATABASE;
 use crate::table::MovingTable;
+use catalog::SameName;
 use catalog::ShardId;
 use router::Mentions;
 use shard::{LogPosition, LogStream, ServerConn};
@@ -332,8 +333,7 @@ impl Reader {
         let is_changed = |t: &&MovingTable| {
             changed.iter().any(|o| {
                 let in_database = o.database.as_deref().unwrap_or(database);
-                in_database.eq_ignore_ascii_case(&t.name.database)
-                    && o.name.eq_ignore_ascii_case(&t.name.table)
+                in_database.is_name(&t.name.database) && o.name.is_name(&t.name.table)
             })
         };
         match self.tables.iter().find(is_changed) {

@@ -98,7 +98,7 @@ impl<'a> Analysis<'a> {
     ) -> Self {
         let mut builder = Builder::new(
             ctx,
-            tokens,
+            (text, tokens),
             Outline::new(text, tokens),
             Self {
                 tokens,

@@ -214,11 +214,13 @@ mod tests {
         mariadb: true,
         version: 101_119,
         newest: 101_119,
+        lower_case_names: false,
     };
     const MYSQL: Flavor = Flavor {
         mariadb: false,
         version: 90_704,
         newest: 90_704,
+        lower_case_names: false,
     };
 
     #[test]

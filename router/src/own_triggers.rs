@@ -1,7 +1,7 @@
 //! information_schema.TRIGGERS in a query: shards have triggers of the proxies' own, which nobody is shown.
 
 use crate::account_tables::{NameRole, find_names};
-use sql::ident::{name_of, quote_name};
+use sql::ident::{quote_name, spelling_of};
 use sql::lexer::Token;
 use std::ops::Range;
 
@@ -32,7 +32,7 @@ pub(crate) fn in_place_of(
     let place = |(range, (), role): (Range<usize>, (), NameRole)| {
         let (first, last) = (tokens.get(range.start)?, tokens.get(range.end - 1)?);
         // Aliases may be told apart by their case, so that it stays.
-        let own = quote_name(&name_of(text, *last)?);
+        let own = quote_name(&spelling_of(text, *last)?);
         let with = match role {
             NameRole::OfColumn => own,
             NameRole::Aliased => query.to_string(),

@@ -38,7 +38,7 @@ use crate::traits::{Traits, is_word};
 use crate::{own_triggers, stored_code, virtual_tables};
 use catalog::definition::ROW_ID;
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
-use errors::{ErrorClass, NameError, ReadError, SettingError, SqlError, WriteError};
+use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
 use smallvec::SmallVec;
 use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
@@ -174,16 +174,12 @@ impl Planned {
             traits,
             names,
         };
-        let plan = match lexed.has_undecoded_names && names.may_mean_others(ctx.catalog, &statement)
-        {
-            true => Plan::Refuse(NameError::NotUtf8.into()),
-            false => match database_of_proxies(text, tokens) {
-                Some(own) => Plan::Refuse(Refusal::unknown_database(own)),
-                None => source
-                    .plan(&statement)
-                    .or_else(|r| source.refused_until_run(r, &statement))
-                    .unwrap_or_else(|r| source.refused(r, &statement)),
-            },
+        let plan = match source.check_names(lexed, &statement) {
+            Err(refusal) => Plan::Refuse(refusal),
+            Ok(()) => source
+                .plan(&statement)
+                .or_else(|r| source.refused_until_run(r, &statement))
+                .unwrap_or_else(|r| source.refused(r, &statement)),
         };
         let privileges = match &plan {
             // Everybody sees something there. Its other tables are checked once rows stand in for these.
@@ -215,7 +211,8 @@ impl Planned {
                     | Statement::Update
                     | Statement::Delete
                     | Statement::Transaction(_)
-            ) && !may_name_by_text(text, tokens),
+            ) && !may_name_by_text(text, tokens)
+                && lexed.is_for(ctx.catalog.lower_case_names),
             statement,
         }
     }
@@ -330,6 +327,28 @@ pub(crate) struct Read<'a> {
 }
 
 impl Read<'_> {
+    /// Refuses names of which it is not sure what they mean, and those that are not for clients.
+    fn check_names(self, lexed: &Lexed, statement: &Statement) -> Result<(), Refusal> {
+        if !lexed.is_for(self.ctx.catalog.lower_case_names) {
+            return Err(PrepareError::NeedsPrepare.into());
+        }
+        // Folded, a letter of another character set may be one of ASCII.
+        let matter = || {
+            self.ctx.flavor.lower_case_names
+                || self.names.may_mean_others(self.ctx.catalog, statement)
+        };
+        if lexed.has_undecoded_names && matter() {
+            return Err(NameError::NotUtf8.into());
+        }
+        if let Some(name) = sql::ident::unsure_name(self.text, self.tokens) {
+            return Err(NameError::UnsureCapital { name }.into());
+        }
+        match database_of_proxies(self.text, self.tokens) {
+            Some(own) => Err(Refusal::unknown_database(own)),
+            None => Ok(()),
+        }
+    }
+
     fn plan(self, statement: &Statement) -> Result<Plan, Refusal> {
         if *statement == Statement::Query {
             let accounts = account_tables::find(self.ctx.database, self.text, self.tokens);

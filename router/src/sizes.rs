@@ -4,7 +4,7 @@
 use crate::own_triggers::in_place_of;
 use crate::traits::is_word;
 use catalog::TableName;
-use sql::ident::{name_of, quote_name};
+use sql::ident::{name_of, quote_name, spelling_of};
 use sql::splice::Splices;
 use sql::{Flavor, Op, Token, TokenKind};
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub fn with_totals(
     totals: &TotalSizes,
 ) -> Vec<u8> {
     // MariaDB shows the name of a column as the query writes it, but not that of a derived table.
-    let names = tokens.iter().filter_map(|t| name_of(text, *t));
+    let names = tokens.iter().filter_map(|t| spelling_of(text, *t));
     let keeps_spelling = flavor.mariadb && !has_star(text, tokens);
     let written: Vec<String> = names.filter(|_| keeps_spelling).collect();
     let item = |column: &String| {

@@ -139,7 +139,8 @@ fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Optio
 /// Tables that the query of a view names, and where its servers' names are read.
 fn named_in(catalog: &Catalog, view: &Table) -> Option<(Named, Lexed)> {
     let text = view.definition.view.as_ref()?.as_bytes();
-    let lexed = Lexed::new(text, LexMode::default(), Flavor::default()).ok()?;
+    let flavor = Flavor::default().with_lower_case_names(catalog.lower_case_names);
+    let lexed = Lexed::new(text, LexMode::default(), flavor).ok()?;
     let names = named(catalog, None, text, &lexed.tokens);
     Some((names, lexed))
 }

@@ -294,7 +294,8 @@ async fn triggers(
 ) -> Result<(), ShardError> {
     let sql = format!(
         "SELECT EVENT_OBJECT_TABLE, TRIGGER_NAME, ACTION_TIMING, EVENT_MANIPULATION, \
-         ACTION_STATEMENT, DEFINER, SQL_MODE, COLLATION_CONNECTION, ACTION_ORDER \
+         ACTION_STATEMENT, DEFINER, SQL_MODE, COLLATION_CONNECTION, ACTION_ORDER, \
+         @@lower_case_table_names \
          FROM information_schema.TRIGGERS WHERE {}",
         scope.filter("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE")
     );
@@ -310,6 +311,7 @@ async fn triggers(
     for row in own {
         if let Some(info) = out.get_mut(&row.text(0)) {
             let event = format!("{} {}", row.text(2), row.text(3));
+            let flavor = flavor.with_lower_case_names(row.text(9) == "1");
             let mut read = trigger::read(
                 row.text(1),
                 event,

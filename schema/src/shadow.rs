@@ -2,7 +2,7 @@
 //! collations, so that a statement on it means and shows the same.
 
 use sql::cursor::Cursor;
-use sql::ident::{name_of, quote_name, quote_qualified};
+use sql::ident::{quote_name, quote_qualified, spelling_of};
 use sql::splice::excerpt;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind, TokenRange};
 use std::collections::BTreeSet;
@@ -192,7 +192,7 @@ impl Definition<'_> {
     }
 
     pub(crate) fn name(&self, at: usize) -> Option<String> {
-        name_of(self.text.as_bytes(), *self.tokens.get(at)?)
+        spelling_of(self.text.as_bytes(), *self.tokens.get(at)?)
     }
 
     /// The text of some tokens; what comments for certain versions hold is part of it.

@@ -33,8 +33,8 @@ const REQUIRED: [(&str, &[&str], &str); 5] = [
     ),
     (
         "lower_case_table_names",
-        &["0"],
-        "the proxies would take `T` and `t` for two tables",
+        &["0", "1"],
+        "the proxies keep names as they are written, or with 1 in lower case",
     ),
 ];
 
@@ -119,6 +119,11 @@ impl ServerDefaults {
             number("auto_increment_increment"),
             number("auto_increment_offset"),
         )
+    }
+
+    /// True if lower_case_table_names is 1.
+    pub fn has_lower_case_names(&self) -> bool {
+        self.get("lower_case_table_names") == "1"
     }
 
     /// max_sort_length.

@@ -2,6 +2,7 @@
 //! before its shards are. A server of the other kind can be a guest, which gets no statements of clients.
 
 use crate::defaults::ServerDefaults;
+use crate::name_case::NameCase;
 use sql::Flavor;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -15,9 +16,20 @@ type Admitted = BTreeMap<String, (ServerDefaults, Instant)>;
 
 /// The kind that the first server had which answered; shared by all shards of a process.
 #[derive(Debug, Clone, Default)]
-pub struct ServerKind(Arc<OnceLock<bool>>, Arc<Mutex<Admitted>>);
+pub struct ServerKind(Arc<OnceLock<bool>>, Arc<Mutex<Admitted>>, NameCase);
 
 impl ServerKind {
+    /// For a guest, which has no say in the kind of the shards. Its tables get into the same catalog, so it
+    /// must keep names as they do.
+    pub fn of_guest(&self) -> Self {
+        Self(Arc::default(), Arc::default(), self.2.clone())
+    }
+
+    /// How servers must keep names.
+    pub fn name_case(&self) -> &NameCase {
+        &self.2
+    }
+
     /// Says why a server of another kind cannot be used; the first one decides.
     pub(crate) fn admit(&self, server: Flavor) -> Result<(), String> {
         self.0.get_or_init(|| server.mariadb);
@@ -33,10 +45,13 @@ impl ServerKind {
     ) -> Result<(), String> {
         let mut all = self.admitted();
         all.remove(shard);
-        if let Some(why) = defaults
-            .obstacle()
-            .or_else(|| difference(&all, shard, defaults))
-        {
+        if let Some(why) = defaults.obstacle() {
+            return Err(why);
+        }
+        let lower_case = defaults.has_lower_case_names();
+        self.2.note(shard, lower_case);
+        let differs = self.2.differs(lower_case);
+        if let Some(why) = differs.or_else(|| difference(&all, shard, defaults)) {
             return Err(why);
         }
         all.insert(shard.to_string(), (defaults.clone(), Instant::now()));

@@ -56,6 +56,7 @@ mod meta;
 mod misread;
 #[cfg(feature = "mysql-server")]
 mod mysql;
+mod name_case;
 mod objects;
 mod on_copies;
 mod operations;

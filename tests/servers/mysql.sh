@@ -34,6 +34,9 @@ start() {
     "--lc-messages-dir=$root/usr/share/mysql" "--plugin-dir=$root/usr/lib/mysql/plugin"
     "--character-sets-dir=$root/usr/share/mysql/charsets" --secure-file-priv= "--tmpdir=$data.tmp")
   mkdir -p "$data.tmp"
+  # This one cannot be changed later.
+  local option
+  for option in "${@:4}"; do [[ $option != --lower-case-table-names=* ]] || run+=("$option"); done
   [ -d "$data/mysql" ] || "${run[@]}" --initialize-insecure >"$data.init.log" 2>&1
   setsid "${run[@]}" "--port=$port" --bind-address=127.0.0.1 "--socket=$data.sock" "--pid-file=$data.pid" \
     --mysqlx=OFF --innodb-redo-log-capacity=16M --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &

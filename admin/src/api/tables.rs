@@ -68,6 +68,7 @@ async fn one(
     Path((database, table)): Path<(String, String)>,
 ) -> Reply<TableView> {
     let catalog = app.catalog();
+    let [database, table] = [database, table].map(|name| app.orders.name_as_kept(&name));
     let Some(found) = catalog.table(&database, &table) else {
         let missing = Rejected::Missing(format!("table {database}.{table}"));
         return Err(failed(missing.into()));

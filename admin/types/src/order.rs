@@ -147,6 +147,45 @@ pub enum Order {
     User(UserOrder),
 }
 
+impl Order {
+    /// The databases and tables that it names, without those in clauses.
+    pub fn names_mut(&mut self) -> Vec<&mut String> {
+        match self {
+            Order::PutRule {
+                database, table, ..
+            }
+            | Order::DropRule { database, table }
+            | Order::RaiseSequence {
+                database, table, ..
+            }
+            | Order::ImportTable {
+                database, table, ..
+            }
+            | Order::RefreshTable { database, table } => vec![database, table],
+            Order::ImportDatabase { name: database, .. }
+            | Order::User(UserOrder::Grant { database, .. } | UserOrder::Revoke { database, .. }) =>
+            {
+                vec![database]
+            }
+            Order::Traffic(TrafficOrder::PutTrafficRule { database, .. }) => {
+                database.iter_mut().collect()
+            }
+            Order::Reshard { what, .. } => what.tables_mut(),
+            Order::PutShard { .. }
+            | Order::DisableShard { .. }
+            | Order::Set { .. }
+            | Order::Drain { .. }
+            | Order::Fence { .. }
+            | Order::ResolveTransaction { .. }
+            | Order::AimReshard { .. }
+            | Order::LimitReshard { .. }
+            | Order::Traffic(_)
+            | Order::Silence(_)
+            | Order::User(_) => Vec::new(),
+        }
+    }
+}
+
 /// An order and how to carry it out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

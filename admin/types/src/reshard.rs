@@ -81,6 +81,20 @@ pub enum ReshardWhat {
     },
 }
 
+impl ReshardWhat {
+    /// The tables that it names.
+    pub(crate) fn tables_mut(&mut self) -> Vec<&mut String> {
+        match self {
+            Self::Spread { table, .. } => table.iter_mut().collect(),
+            Self::Move { table, .. } | Self::Slots { table, .. } | Self::Key { table, .. } => {
+                vec![table]
+            }
+            Self::Rules { tables } => tables.iter_mut().map(|rule| &mut rule.table).collect(),
+            Self::Drain { .. } | Self::Remove { .. } => Vec::new(),
+        }
+    }
+}
+
 /// A table and the rule that it is to have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -146,6 +146,11 @@ pub enum Command {
         /// The name.
         name: String,
     },
+    /// What the servers of all shards have as lower_case_table_names.
+    SetNameCase {
+        /// It is 1; refused if the catalog has a name with a capital.
+        lower_case: bool,
+    },
     /// SET GLOBAL on all shards.
     SetGlobals {
         /// By name.
@@ -250,6 +255,9 @@ impl Command {
             }
             Command::DropTrafficRule { number } => format!("traffic rule {number} is dropped"),
             Command::NameCluster { name } => format!("the cluster is {name} to its servers"),
+            Command::SetNameCase { lower_case } => {
+                format!("lower_case_table_names is {}", u8::from(*lower_case))
+            }
             Command::SetGlobals { values } => {
                 let names: Vec<_> = values.keys().map(String::as_str).collect();
                 format!("{} is set for all shards", names.join(", "))
@@ -270,6 +278,7 @@ impl Command {
             SetDefinitions { .. }
                 | SetGlobals { .. }
                 | NameCluster { .. }
+                | Command::SetNameCase { .. }
                 | PutTrafficRule(_)
                 | DropTrafficRule { .. }
                 | PutSilence(_)

@@ -17,6 +17,7 @@ pub mod incarnation;
 pub mod job;
 pub mod key;
 pub mod model;
+mod name_case;
 pub mod past;
 pub mod record;
 pub mod reshard;

@@ -224,6 +224,9 @@ pub struct Catalog {
     /// What SET GLOBAL gave the servers of all shards, by name.
     #[serde(skip_serializing_if = "no_globals")]
     pub globals: Arc<BTreeMap<String, String>>,
+    /// The servers have lower_case_table_names=1: all names of databases and tables here are in lower case.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lower_case_names: bool,
 }
 
 fn no_globals(globals: &Arc<BTreeMap<String, String>>) -> bool {

@@ -48,6 +48,8 @@ pub(crate) struct Stored {
     cluster: String,
     #[serde(default)]
     globals: BTreeMap<String, String>,
+    #[serde(default)]
+    lower_case_names: bool,
 }
 
 impl TryFrom<Stored> for Catalog {
@@ -74,6 +76,7 @@ impl TryFrom<Stored> for Catalog {
             silences: Arc::new(s.silences),
             cluster: s.cluster,
             globals: Arc::new(s.globals),
+            lower_case_names: s.lower_case_names,
         };
         // Tables of the same making are common where every tenant has its own database.
         let mut definitions: HashSet<Arc<TableDefinition>> = HashSet::new();

@@ -173,6 +173,7 @@ async fn start_tls(io: &mut ClientIo, shared: &Shared) -> Result<(), Refused> {
 /// A login names a database that is not there, or not for this user.
 fn check_database(shared: &Shared, user: &LoginUser, database: &str) -> Result<(), Refused> {
     let catalog = shared.catalog();
+    let database = &*sql::name_case::as_kept(database, catalog.lower_case_names);
     if user.is_of_cluster() {
         let known = catalog.users.get(&user.name);
         if !known.is_some_and(|u| may_use(&catalog, u, database)) {

@@ -10,8 +10,8 @@ use wire::framer::Expect;
 /// Passes the columns on that a shard of the table lists.
 pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     let table = wire::command::field_list::table(body).map_err(|_| malformed())?;
-    let table = String::from_utf8_lossy(table).into_owned();
-    let catalog = s.worker.catalog();
+    let (table, catalog) = (String::from_utf8_lossy(table), s.worker.catalog());
+    let table = sql::name_case::as_kept(&table, catalog.lower_case_names);
     let Some(db) = s.client.database.name().map(str::to_string) else {
         return Err(router::Refusal::no_database().into());
     };

@@ -95,6 +95,7 @@ impl ClientState {
     /// Makes a database current.
     pub(crate) fn use_database(&mut self, worker: &Worker, name: &str) -> Result<(), Stop> {
         let catalog = worker.catalog();
+        let name = &*sql::name_case::as_kept(name, catalog.lower_case_names);
         self.authorize_entry(&catalog, name)?;
         if !router::scope::is_there(&catalog, name) {
             return Err(ClientError::unknown_database(name).into());

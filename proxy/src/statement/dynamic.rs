@@ -12,7 +12,7 @@ use errors::PrepareError;
 use router::traits::is_word;
 use router::{Local, Plan, Planned, Refusal, Target};
 use shard::ServerConn;
-use sql::ident::name_of;
+use sql::ident::spelling_of;
 use sql::user_variable::one_spelling;
 use sql::{Lexed, Op, Token, TokenKind};
 use std::rc::Rc;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// The statement name that stands at a token; names ignore case.
 fn prepared_name(run: Run<'_>, at: usize) -> Option<String> {
     let token = run.lexed.tokens.get(at)?;
-    Some(one_spelling(&name_of(run.text, *token)?))
+    Some(one_spelling(&spelling_of(run.text, *token)?))
 }
 
 fn lex(s: &Session, text: &str) -> Result<Lexed, Stop> {

@@ -1,6 +1,6 @@
 //! A cursor over tokens for our own small parsers.
 
-use crate::ident::{ObjectName, name_of};
+use crate::ident::{ObjectName, name_of, spelling_of};
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::string_of;
 use crate::mode::LexMode;
@@ -131,6 +131,20 @@ impl<'a> Cursor<'a> {
         Some(name)
     }
 
+    /// Takes a name as it is written ([`spelling_of`]).
+    pub fn spelling(&mut self) -> Option<String> {
+        let name = spelling_of(self.text, self.peek()?)?;
+        self.index += 1;
+        Some(name)
+    }
+
+    /// Takes the name of a trigger, whose case counts where that of its database does not.
+    pub(crate) fn trigger_name(&mut self) -> Option<ObjectName> {
+        let database = self.object_name()?.database;
+        let name = self.at(self.index - 1).spelling()?;
+        Some(ObjectName { database, name })
+    }
+
     /// Takes `name` or `database.name`.
     pub fn object_name(&mut self) -> Option<ObjectName> {
         let first = self.name()?;
@@ -154,9 +168,9 @@ impl<'a> Cursor<'a> {
         Some(s)
     }
 
-    /// Takes a name or a string.
+    /// Takes a name as it is written, or a string.
     pub fn name_or_string(&mut self) -> Option<String> {
-        self.name().or_else(|| self.string())
+        self.spelling().or_else(|| self.string())
     }
 
     /// Takes `( name, name, ... )`; a length or direction behind a name is skipped.
@@ -182,7 +196,7 @@ impl<'a> Cursor<'a> {
         loop {
             let name = match at.is_op(Op::LParen) {
                 true => None,
-                false => Some(at.name()?),
+                false => Some(at.spelling()?),
             };
             out.push((name, at.is_op(Op::LParen)));
             while !at.is_op(Op::Comma) && !at.is_op(Op::RParen) {

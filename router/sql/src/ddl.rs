@@ -193,7 +193,7 @@ fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
                 eat_body(&mut c);
             }
             c.eat_all(&["IF", "NOT", "EXISTS"]);
-            return Some(Ok(Ddl::Routine(c.object_name()?)));
+            return routine_named(c, kind).map(Ok);
         }
         c.next();
     }
@@ -336,8 +336,9 @@ fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), Clause
             out.clause = Some(start..c.end_of_last());
         } else if c.eat("COMMENT") {
             c.eat_op(Op::Eq);
+            let folds = c.peek().is_some_and(|t| t.folds);
             if let (Some(text), None) = (c.string(), &out.rule) {
-                out.rule = comment_rule(&text, start)?;
+                out.rule = comment_rule(&text, start, folds)?;
             }
         } else if c.is_word("SELECT")
             || c.is_word("WITH") && !c.is_word_at(1, "SYSTEM")
@@ -353,9 +354,10 @@ fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), Clause
 }
 
 /// The rule in a table comment such as 'shard by hash(user_id)'.
-fn comment_rule(text: &str, at: usize) -> Result<Option<Rule>, ClauseError> {
+fn comment_rule(text: &str, at: usize, folds: bool) -> Result<Option<Rule>, ClauseError> {
     let mode = crate::LexMode::default();
-    let Ok(l) = crate::Lexed::new(text.as_bytes(), mode, crate::Flavor::default()) else {
+    let flavor = crate::Flavor::default().with_lower_case_names(folds);
+    let Ok(l) = crate::Lexed::new(text.as_bytes(), mode, flavor) else {
         return Ok(None);
     };
     let mut c = Cursor::new(text.as_bytes(), &l.tokens, mode);
@@ -399,7 +401,7 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         c.eat_one(&["RESTRICT", "CASCADE"]);
         return Some(whole(c, Ddl::DropView { views, if_exists }));
     }
-    c.eat_one(&[
+    let kind = c.eat_one(&[
         "PROCEDURE",
         "FUNCTION",
         "TRIGGER",
@@ -408,7 +410,15 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         "PACKAGE",
     ])?;
     c.eat_all(&["IF", "EXISTS"]);
-    Some(Ok(Ddl::Routine(c.object_name()?)))
+    routine_named(c, kind).map(Ok)
+}
+
+fn routine_named(mut c: Cursor<'_>, kind: &str) -> Option<Ddl> {
+    let name = match kind {
+        "TRIGGER" => c.trigger_name(),
+        _ => c.object_name(),
+    };
+    name.map(Ddl::Routine)
 }
 
 /// A statement that shards are sent in words of ours: no server sees, and refuses, what stands behind it.

@@ -4,11 +4,12 @@
 //! list of values have one text. No byte of a literal is in it.
 
 use crate::lexer::{Op, Token, TokenKind};
+use crate::name_case::as_kept;
 
 /// Bytes after which a text ends; statements that are equal up to there count as one.
 pub(crate) const DIGEST_BYTES_MAX: usize = 64 << 10;
 
-/// Words that are written in capitals, sorted. Names are left as they are, since case can matter in them.
+/// Words that are written in capitals, sorted. Names are left as they are where their case can matter.
 const KEY_WORDS: [&str; 70] = [
     "ALL",
     "ALTER",
@@ -122,6 +123,8 @@ struct Writer {
 impl Writer {
     fn put(&mut self, token: Token, bytes: &[u8]) {
         let is_name = std::mem::take(&mut self.name);
+        // A traffic rule holds for every spelling of a table.
+        let kept = |bytes| as_kept(&name(bytes), token.folds).into_owned();
         match token.kind {
             _ if token.is_literal() => self.value(),
             TokenKind::Param => self.value(),
@@ -130,10 +133,11 @@ impl Writer {
             TokenKind::Word => match key_word(bytes) {
                 Some(word) => self.word(word),
                 None => {
-                    self.word(&name(bytes));
+                    self.word(&kept(bytes));
                     self.name = true;
                 }
             },
+            TokenKind::QuotedName => self.word(&kept(bytes)),
             _ => self.word(&name(bytes)),
         }
     }

@@ -1,6 +1,7 @@
 //! Names: unquoting, qualified names, and quoting for text that we write.
 
 use crate::lexer::{Token, TokenKind};
+use crate::name_case::{folded, is_unsure_capital};
 
 /// A name with an optional database in front.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -30,8 +31,17 @@ impl std::fmt::Display for ObjectName {
     }
 }
 
-/// The name that a Word or QuotedName token stands for.
+/// The name that a Word or QuotedName token stands for: in lower case for servers that keep databases and
+/// tables so. Columns and functions, whose case never counts, are folded with them, so that no reader needs
+/// to know what a name is of.
 pub fn name_of(text: &[u8], token: Token) -> Option<String> {
+    let name = spelling_of(text, token)?;
+    Some(if token.folds { folded(&name) } else { name })
+}
+
+/// The same as it is written: for what clients are shown, and for users, shards and triggers, whose case
+/// counts on every server.
+pub fn spelling_of(text: &[u8], token: Token) -> Option<String> {
     let raw = std::str::from_utf8(text.get(token.range())?).ok()?;
     match token.kind {
         TokenKind::Word => Some(raw.to_string()),
@@ -42,6 +52,13 @@ pub fn name_of(text: &[u8], token: Token) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// The first name with a capital of which it is not sure what servers make of it; any might be a table's.
+pub fn unsure_name(text: &[u8], tokens: &[Token]) -> Option<String> {
+    let is_beyond_ascii = |t: &&Token| t.folds && !text[t.range()].is_ascii();
+    let mut names = (tokens.iter().filter(is_beyond_ascii)).filter_map(|t| spelling_of(text, *t));
+    names.find(|name| name.chars().any(is_unsure_capital))
 }
 
 /// `database`.`name` in backticks.
@@ -78,6 +95,24 @@ pub fn quote_string(value: &str, no_backslash_escapes: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Flavor, LexMode, Lexed};
+
+    fn tokens(text: &str, lower_case: bool) -> Vec<Token> {
+        let flavor = Flavor::default().with_lower_case_names(lower_case);
+        let lexed = Lexed::new(text.as_bytes(), LexMode::default(), flavor);
+        lexed.unwrap().tokens
+    }
+
+    #[test]
+    fn names_are_folded_for_servers_that_do() {
+        let text = "`Or``ders`";
+        let name = |lower_case| name_of(text.as_bytes(), tokens(text, lower_case)[0]).unwrap();
+        assert_eq!([name(false), name(true)], ["Or`ders", "or`ders"]);
+        let unsure = |text: &str, on| unsure_name(text.as_bytes(), &tokens(text, on));
+        assert_eq!(unsure("DO `İd`", true).as_deref(), Some("İd"));
+        assert_eq!(unsure("DO `İd`", false), None);
+        assert_eq!(unsure("DO 'İ', @İ, Ä", true), None);
+    }
 
     #[test]
     fn quoting() {

@@ -196,9 +196,9 @@ fn column_list(c: &mut Cursor<'_>) -> Option<Vec<String>> {
         return Some(out);
     }
     loop {
-        let mut name = c.name()?;
+        let mut name = c.spelling()?;
         while c.eat_op(Op::Dot) {
-            name = c.name()?;
+            name = c.spelling()?;
         }
         out.push(name);
         if c.eat_op(Op::RParen) {
@@ -351,9 +351,9 @@ fn value_kind(at: &Cursor<'_>, count: usize, param: u16) -> Option<ValueKind> {
 fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec<Value>)> {
     let (mut names, mut values) = (Vec::new(), Vec::new());
     loop {
-        let mut name = c.name()?;
+        let mut name = c.spelling()?;
         while c.eat_op(Op::Dot) {
-            name = c.name()?;
+            name = c.spelling()?;
         }
         names.push(name);
         if !c.eat_op(Op::Eq) && !c.eat_op(Op::Assign) {

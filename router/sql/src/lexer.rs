@@ -90,6 +90,8 @@ pub struct Token {
     pub start: u32,
     /// Byte behind the last.
     pub end: u32,
+    /// As a name it stands for its lower case ([`Flavor::lower_case_names`]).
+    pub folds: bool,
 }
 
 impl Token {
@@ -139,6 +141,11 @@ impl Lexed {
             out: self,
         };
         lexer.run()
+    }
+
+    /// True if it was read for servers that keep names so ([`Flavor::lower_case_names`]).
+    pub fn is_for(&self, lower_case_names: bool) -> bool {
+        (self.tokens.first()).is_none_or(|t| t.folds == lower_case_names)
     }
 
     /// Reads `text` into a new value.
@@ -250,6 +257,7 @@ impl Lexer<'_, '_> {
             kind,
             start: start as u32,
             end: end as u32,
+            folds: self.flavor.lower_case_names,
         });
         let key = &mut self.out.key;
         let text = &self.text[start..end];

@@ -19,6 +19,7 @@ pub mod literal;
 pub mod load;
 pub mod lock;
 pub mod mode;
+pub mod name_case;
 pub mod outline;
 pub mod parse;
 pub mod resolve;

@@ -111,6 +111,8 @@ pub struct Flavor {
     pub version: u32,
     /// Of several servers the newest.
     pub newest: u32,
+    /// They have lower_case_table_names=1. No version shows that: it comes from the catalog.
+    pub lower_case_names: bool,
 }
 
 /// The version of `/*!999990 SHARD BY ... */`: no server has it, and the proxies read what stands in there.
@@ -137,15 +139,25 @@ impl Flavor {
             mariadb,
             version,
             newest,
+            lower_case_names: false,
+        }
+    }
+
+    /// The same for servers that keep names in lower case, or as they are written.
+    #[must_use]
+    pub fn with_lower_case_names(self, lower_case_names: bool) -> Self {
+        Self {
+            lower_case_names,
+            ..self
         }
     }
 
     /// What holds for this and for another server of its kind.
     pub fn and(self, other: Flavor) -> Self {
         Self {
-            mariadb: self.mariadb,
             version: self.version.min(other.version),
             newest: self.newest.max(other.newest),
+            ..self
         }
     }
 
@@ -199,6 +211,7 @@ impl Default for Flavor {
             mariadb: true,
             version: 101_100,
             newest: 101_100,
+            lower_case_names: false,
         }
     }
 }
@@ -216,6 +229,7 @@ mod tests {
                 mariadb: true,
                 version: 101_114,
                 newest: 101_114,
+                lower_case_names: false,
             }
         );
         assert_eq!(
@@ -228,6 +242,7 @@ mod tests {
                 mariadb: false,
                 version: 80_036,
                 newest: 80_036,
+                lower_case_names: false,
             }
         );
         for (version, mariadb_only) in [(0, false), (40_101, false), (100_100, true)] {

@@ -17,6 +17,7 @@ use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
+use crate::name_case::as_kept;
 use change::{joining_commas, parser_order, target_stars};
 use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
@@ -289,7 +290,7 @@ fn convert(text: &[u8], t: Token, mode: LexMode) -> Option<Pt> {
     let raw = String::from_utf8_lossy(text.get(t.range())?);
     Some(match t.kind {
         TokenKind::Word if raw == "\\N" => Pt::make_keyword("NULL"),
-        TokenKind::Word => Pt::make_word(&raw, None),
+        TokenKind::Word => Pt::make_word(&as_kept(&raw, t.folds), None),
         TokenKind::QuotedName => Pt::make_word(&name_of(text, t)?, Some('`')),
         TokenKind::Str => {
             let bytes = unescape(&text[t.range()], mode)?;

@@ -207,7 +207,7 @@ fn parts<T>(
     loop {
         let yes = c.eat("PARTITION");
         need(c, yes, "PARTITION")?;
-        let name = c.name();
+        let name = c.spelling();
         let name = want(c, name, "the partition's name")?;
         out.push(one(c, name)?);
         if c.eat_op(Op::RParen) {

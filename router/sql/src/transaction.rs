@@ -59,14 +59,14 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Transaction> {
             if !c.at(c.index + 1).at_end() {
                 c.eat("SAVEPOINT");
             }
-            Transaction::RollbackTo(c.name()?)
+            Transaction::RollbackTo(c.spelling()?)
         } else {
             Transaction::Rollback(completion(&mut c)?)
         }
     } else if c.eat("SAVEPOINT") {
-        Transaction::Savepoint(c.name()?)
+        Transaction::Savepoint(c.spelling()?)
     } else if c.eat_all(&["RELEASE", "SAVEPOINT"]) {
-        Transaction::Release(c.name()?)
+        Transaction::Release(c.spelling()?)
     } else if c.eat("XA") {
         return Some(Transaction::Xa);
     } else {

@@ -23,6 +23,7 @@ pub(super) struct Builder<'a> {
     pub database: Option<&'a str>,
     pub flavor: Flavor,
     pub mode: LexMode,
+    pub text: &'a [u8],
     pub tokens: &'a [Token],
     /// `None` if the parentheses do not match; then no place is known.
     pub outline: Option<Outline<'a>>,
@@ -49,7 +50,7 @@ impl<'a> Builder<'a> {
     /// A builder that has read nothing.
     pub(super) fn new(
         ctx: PlanContext<'a>,
-        tokens: &'a [Token],
+        (text, tokens): (&'a [u8], &'a [Token]),
         outline: Option<Outline<'a>>,
         out: Analysis<'a>,
     ) -> Self {
@@ -59,6 +60,7 @@ impl<'a> Builder<'a> {
             database: ctx.database,
             flavor: ctx.flavor,
             mode: ctx.mode,
+            text,
             tokens,
             outline,
             verb: 0,

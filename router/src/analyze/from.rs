@@ -11,7 +11,9 @@ use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
 use errors::{Obstacle, ReadError};
 use sql::TokenRange;
+use sql::ident::spelling_of;
 use sql::outline::FromParts;
+use sql::parse::token_at;
 use sqlparser::ast::*;
 use std::collections::VecDeque;
 
@@ -208,9 +210,7 @@ impl<'a> Builder<'a> {
                     query: None,
                     is_lateral: *lateral,
                 };
-                let name = alias
-                    .as_ref()
-                    .map_or_else(String::new, |a| a.name.value.clone());
+                let name = alias.as_ref().map(|a| &a.name);
                 let i = self.add(relation, name, None, alias.as_ref(), tokens);
                 self.derived.push((i, f));
                 FromItem::Instance(i)
@@ -222,7 +222,7 @@ impl<'a> Builder<'a> {
             } if is_name(json_expr) || matches!(json_expr, Expr::Value(_)) => {
                 // Which table its document is of is not followed, so shards do not answer each for itself.
                 self.out.has_odd_syntax = true;
-                let name = alias.name.value.clone();
+                let name = Some(&alias.name);
                 FromItem::Instance(self.add(Relation::JsonTable, name, None, Some(alias), tokens))
             }
             _ => {
@@ -296,23 +296,26 @@ impl<'a> Builder<'a> {
             (_, None) if named.len() > 1 => named.first().map(|d| d.value.clone()),
             _ => None,
         };
-        let last = named.last().map(|i| i.value.clone()).unwrap_or_default();
-        let name = alias.map_or(last, |a| a.name.value.clone());
+        let name = alias.map(|a| &a.name).or(named.last().copied());
         FromItem::Instance(self.add(relation, name, database, alias, tokens))
     }
 
     fn add(
         &mut self,
         relation: Relation,
-        alias: String,
+        name: Option<&Ident>,
         database: Option<String>,
         given: Option<&TableAlias>,
         tokens: Option<TokenRange>,
     ) -> TableInstanceId {
         let id = self.out.instances.len();
         let columns = given.iter().flat_map(|a| &a.columns);
+        let alias = name.map(|n| n.value.clone()).unwrap_or_default();
+        let token = name.and_then(|n| self.tokens.get(token_at(self.tokens, n.span)? as usize));
+        let written = token.and_then(|t| spelling_of(self.text, *t));
         self.out.instances.push(TableInstance {
             relation,
+            label: written.unwrap_or_else(|| alias.clone()),
             alias,
             database,
             column_names: columns.map(|c| c.name.value.clone()).collect(),

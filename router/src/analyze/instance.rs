@@ -44,6 +44,8 @@ pub struct TableInstance {
     pub relation: Relation,
     /// The name it goes by.
     pub alias: String,
+    /// The same as it is written, which columns of an answer show as their table.
+    pub label: String,
     /// Its database, if the statement named it without an alias.
     pub database: Option<String>,
     /// Names for its columns behind its alias.

@@ -237,3 +237,23 @@ fn sql_cache_is_a_function_on_mysql() {
         assert_eq!(stored_call(text, &lexed.tokens, flavor).is_none(), mariadb);
     }
 }
+
+/// Its names would miss the catalog, and the rights in their databases with it.
+#[test]
+fn a_statement_that_was_read_for_other_servers_is_refused() {
+    let mut catalog = catalog();
+    catalog.lower_case_names = true;
+    let (text, mode) = (b"SELECT * FROM BANK.BANK_T", LexMode::default());
+    let ctx = PlanContext {
+        in_own: false,
+        catalog: &catalog,
+        database: None,
+        mode,
+        flavor: Flavor::default().with_lower_case_names(true),
+    };
+    let plan = |flavor| crate::Planned::of(ctx, text, &Lexed::new(text, mode, flavor).unwrap());
+    assert_eq!(plan(ctx.flavor).privileges.only_reading(), Some("bank"));
+    let stale = plan(Flavor::default());
+    assert!(matches!(&stale.plan, crate::Plan::Refuse(why) if why.code().number == 1615));
+    assert!(!stale.is_cacheable);
+}

@@ -71,6 +71,7 @@ impl Catalog {
                 }
                 next.cluster.clone_from(name);
             }
+            Command::SetNameCase { lower_case } => next.set_name_case(*lower_case)?,
             Command::SetGlobals { values } => next.set_globals(values)?,
             Command::PutSilence(silence) => next.put_silence(silence)?,
             Command::DropSilence { number } => next.drop_silence(*number)?,
@@ -79,6 +80,7 @@ impl Catalog {
     }
 
     fn put_rule(&mut self, table: &TableName, rule: &PendingRule) -> Result<(), Rejected> {
+        self.check_name_case(std::slice::from_ref(table))?;
         if self.tables.contains_key(table) {
             return Err(Rejected::Exists(format!("table {table}")));
         }
@@ -168,6 +170,7 @@ impl Catalog {
 
     fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {
         self.check_no_guest(new)?;
+        self.check_name_case(&new.objects)?;
         self.check_free(&new.objects)?;
         self.check_all_stay()?;
         if let Some((id, joining)) = self

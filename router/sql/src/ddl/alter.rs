@@ -171,9 +171,9 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
 /// The name of a column, which may have that of its table and database in front of it.
 fn column_name(c: &mut Cursor<'_>) -> Option<String> {
     c.eat_op(Op::Dot);
-    let mut name = c.name()?;
+    let mut name = c.spelling()?;
     while c.eat_op(Op::Dot) {
-        name = c.name()?;
+        name = c.spelling()?;
     }
     Some(name)
 }

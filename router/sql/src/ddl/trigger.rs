@@ -32,7 +32,7 @@ pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
         c.next()?;
     }
     let may_be_there = c.eat_all(&["IF", "NOT", "EXISTS"]) || replaces;
-    let name = c.object_name()?;
+    let name = c.trigger_name()?;
     let mut event = Vec::new();
     while !c.eat("ON") {
         let word = c.next()?;

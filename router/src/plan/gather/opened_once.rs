@@ -8,7 +8,7 @@ use crate::analyze::block::{BlockId, BlockKind, Place, QueryId};
 use crate::analyze::instance::TableInstance;
 use crate::plan::{PlanContext, rows};
 use catalog::TableName;
-use sql::ident::{name_of, quote_name, quote_qualified};
+use sql::ident::{name_of, quote_name, quote_qualified, spelling_of};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 
@@ -144,7 +144,9 @@ impl Uses<'_, '_> {
         let token = |at: u32| self.a.tokens.get(at as usize).filter(|_| at < place.end);
         let is_dot = |at: u32| token(at).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
         let at = place.start + if is_dot(place.start + 1) { 2 } else { 0 };
-        let name = token(at).and_then(|t| name_of(self.text, *t)).ok_or(LOST)?;
+        let name = token(at)
+            .and_then(|t| spelling_of(self.text, *t))
+            .ok_or(LOST)?;
         if !name.eq_ignore_ascii_case(table) || !name.is_ascii() {
             return Err(LOST);
         }

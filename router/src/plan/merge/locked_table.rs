@@ -134,7 +134,7 @@ impl Read<'_> {
         if !is_plain || a.combines_rows(block) || block.tokens()?.start > 0 {
             return None;
         }
-        let (table, alias) = (instance.table().filter(|t| !t.is_view())?, &instance.alias);
+        let (table, alias) = (instance.table().filter(|t| !t.is_view())?, &instance.label);
         let (literals, sorted) = match self.traits.skips_locked {
             true => (KeyLiterals::of_primary_key(alias, &table.definition)?, None),
             false => {

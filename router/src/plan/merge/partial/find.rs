@@ -81,7 +81,7 @@ impl<'s, 'a> Finder<'s, 'a> {
         let mut out = Part {
             instance: id,
             table: table.name.clone(),
-            alias: instance.alias.clone(),
+            alias: instance.label.clone(),
             columns: Vec::new(),
             calls: Vec::new(),
             counted: Vec::new(),

@@ -1,0 +1,84 @@
+//! Whether the servers keep names of databases and tables in lower case (lower_case_table_names=1).
+
+use crate::command::Rejected;
+use crate::model::{Catalog, TableName};
+
+fn has_capital(name: &str) -> bool {
+    name.chars().any(|c| c.to_lowercase().next() != Some(c))
+}
+
+fn has_capitals(name: &TableName) -> bool {
+    has_capital(&name.database) || has_capital(&name.table)
+}
+
+impl Catalog {
+    /// Names are not folded here: servers that were started with the setting by mistake still have the
+    /// capitals, and could not be used again.
+    pub(crate) fn set_name_case(&mut self, lower_case: bool) -> Result<(), Rejected> {
+        if let Some(name) = self.name_with_capital().filter(|_| lower_case) {
+            return Err(Rejected::Invalid(format!(
+                "the catalog has the name {name}, which is not in lower case"
+            )));
+        }
+        self.lower_case_names = lower_case;
+        Ok(())
+    }
+
+    fn name_with_capital(&self) -> Option<String> {
+        let of_traffic = self.traffic.values().flat_map(|rule| &rule.database);
+        let mut databases = self.databases.keys().chain(of_traffic);
+        let of_jobs = self.jobs.values().flat_map(|job| &job.objects);
+        let mut tables = self.tables.keys().chain(self.rules.keys()).chain(of_jobs);
+        let database = databases.find(|name| has_capital(name)).cloned();
+        database.or_else(|| tables.find(|t| has_capitals(t)).map(TableName::to_string))
+    }
+
+    /// Refuses names that no statement would find.
+    pub(crate) fn check_name_case(&self, names: &[TableName]) -> Result<(), Rejected> {
+        let mut names = names.iter().filter(|_| self.lower_case_names);
+        match names.find(|name| has_capitals(name)) {
+            Some(name) => Err(Rejected::Invalid(format!(
+                "the servers keep names in lower case, and {name} has a capital"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Command, PendingRule};
+
+    const FOLD: Command = Command::SetNameCase { lower_case: true };
+
+    fn rule(table: &str) -> Command {
+        let (table, clause) = (TableName::new("d", table), "HASH (id)".to_string());
+        let rule = PendingRule { clause };
+        Command::PutRule { table, rule }
+    }
+
+    #[test]
+    fn a_catalog_that_says_nothing_has_names_as_written() {
+        let read = |catalog: &Catalog| {
+            let text = serde_json::to_string(catalog).unwrap();
+            let read: Catalog = serde_json::from_str(&text).unwrap();
+            (text.contains("lower_case_names"), read.lower_case_names)
+        };
+        assert_eq!(read(&Catalog::default()), (false, false));
+        assert_eq!(
+            read(&Catalog::default().apply(&FOLD).unwrap()),
+            (true, true)
+        );
+    }
+
+    #[test]
+    fn capitals_and_lower_case_names_exclude_each_other() {
+        let with_capital = Catalog::default().apply(&rule("Äb")).unwrap();
+        let why = with_capital.apply(&FOLD).unwrap_err().to_string();
+        assert!(why.contains("d.Äb"), "{why}");
+        let folded = Catalog::default().apply(&rule("äb")).unwrap();
+        let folded = folded.apply(&FOLD).unwrap();
+        assert!(folded.apply(&rule("T")).is_err() && folded.apply(&rule("t")).is_ok());
+    }
+}
