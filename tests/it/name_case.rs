@@ -189,6 +189,18 @@ async fn orders_name_tables_in_any_case(cluster: &Cluster, c: &mut Conn) {
     refused(cluster, &add, "lower_case_table_names is 0");
 }
 
+async fn traffic_rules_hold(cluster: &Cluster, c: &mut Conn) {
+    run(c, &["USE mine", "SELECT COUNT(*) FROM t AS held_back"]).await;
+    let digest = crate::seeing::digest(cluster.admin, "held_back").unwrap();
+    let limit = ["traffic", "limit", "--database", "MINE", "--digest"];
+    fine(
+        cluster,
+        &[&limit[..], &[digest["id"].as_str().unwrap()]].concat(),
+    );
+    let respelled = "SELECT COUNT(*) FROM T AS Held_Back";
+    assert_eq!(error_of(c, respelled).await.0, 1227);
+}
+
 /// A transaction without XA keeps images of a table however it is spelled.
 async fn images_are_kept(cluster: &Cluster, c: &mut Conn) {
     let statements = [
@@ -249,6 +261,7 @@ async fn rights_guards_and_orders_hold_for_every_spelling() {
     no_spelling_gets_around_rights(&mut root, cluster.port).await;
     no_spelling_gets_around_guards(&mut root).await;
     commands_name_tables_in_any_case(cluster.port);
+    traffic_rules_hold(&cluster, &mut root).await;
     images_are_kept(&cluster, &mut root).await;
     orders_name_tables_in_any_case(&cluster, &mut root).await;
     cluster.stop();

@@ -21,7 +21,7 @@ fn api(port: u16, path: &str) -> Value {
 }
 
 /// The digest whose text has a part.
-fn digest(port: u16, part: &str) -> Option<Value> {
+pub fn digest(port: u16, part: &str) -> Option<Value> {
     let list = api(port, "/v1/digests?limit=2000&order=latest");
     let digests = list["digests"].as_array().unwrap().iter();
     let has = |d: &&Value| d["text"].as_str().unwrap().contains(part);
