@@ -2,6 +2,7 @@
 //! use, and what it changed there is then changed on the shards.
 
 mod changing;
+mod foreign_actions;
 mod one_search;
 mod order;
 mod row_by_row;
@@ -255,6 +256,7 @@ impl Read<'_> {
             })?;
         }
         self.check_views(analysis, &staged.targets, why)?;
+        self.check_foreign_actions(analysis, &staged.targets, why)?;
         let again = !self.traits.non_deterministic && !self.has_word(b"SELECT");
         if !staged.returning || again {
             return self.check_reads(staged, analysis, why);
@@ -464,7 +466,7 @@ impl Read<'_> {
         self.check_triggers(source, &staged)?;
         // The analysis counts the tokens of the whole statement.
         let names = source.names;
-        Read { names, ..self }.check_quotients(analysis, Selected::Stored, &why)?;
+        Read { names, ..self }.check_view_values(analysis, Selected::Stored, &why)?;
         let mut gather = source.copies(keyed, analysis, why)?;
         let changed = gather.tables.iter_mut();
         changed
