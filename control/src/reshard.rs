@@ -58,6 +58,7 @@ pub(crate) async fn start(
     let catalog = cluster.catalog();
     let state = cluster.meta.state().await?;
     check_versions(&state)?;
+    check_move_database(&catalog)?;
     let flavor = cluster.flavor();
     let weighed = weighed(cluster, &catalog, &wanted.what).await?;
     let crossing = crossing(&catalog, &wanted).map_err(refused)?;
@@ -131,6 +132,18 @@ fn check_versions(state: &State) -> Result<(), MetaError> {
         Some(i) => Err(refused(format!(
             "proxy {} runs version {}, and this one {own}: upgrade it first",
             i.name, i.version
+        ))),
+    }
+}
+
+/// Earlier versions let clients make it. They could read and drop the copies of all tables there.
+fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
+    match catalog.databases.contains_key(rebalance::MOVE_DATABASE) {
+        false => Ok(()),
+        true => Err(refused(format!(
+            "clients have a database {}, and redistributions need that name: end all of them and their \
+             ways back, take the tables out of it, and drop it",
+            rebalance::MOVE_DATABASE
         ))),
     }
 }

@@ -221,6 +221,31 @@ async fn images_are_kept(cluster: &Cluster, c: &mut Conn) {
     assert_eq!(made, 3);
 }
 
+/// What the other shard has committed is undone if home refuses its COMMIT.
+async fn images_are_put_back(cluster: &Cluster, c: &mut Conn) {
+    let before: Vec<(u32, u32)> = c
+        .query("SELECT * FROM bank.pins ORDER BY id")
+        .await
+        .unwrap();
+    let statements = [
+        "BEGIN",
+        "UPDATE BANK.Pins SET V = 50",
+        "DELETE FROM bank.PINS WHERE id > 2",
+        "INSERT INTO Bank.PINS SELECT seq, 1 FROM bank.seq_10_to_20",
+    ];
+    run(c, &statements).await;
+    let mut home = connect(cluster.shard_port).await;
+    run(&mut home, &["SET GLOBAL read_only = 1"]).await;
+    let (_, text) = error_of(c, "COMMIT").await;
+    run(&mut home, &["SET GLOBAL read_only = 0"]).await;
+    assert!(text.contains("rolled back"), "{text}");
+    let after: Vec<(u32, u32)> = c
+        .query("SELECT * FROM bank.pins ORDER BY id")
+        .await
+        .unwrap();
+    assert_eq!(after, before);
+}
+
 #[tokio::test]
 async fn every_spelling_is_the_same_table() {
     let cluster = Cluster::start("name-case", 2, &LOWER_CASE);
@@ -230,6 +255,7 @@ async fn every_spelling_is_the_same_table() {
     let views = crate::views::THROUGH_VIEWS.replace('İ', "I");
     for (name, corpus, at_least) in [
         ("Shop", CORPUS.to_string(), 300),
+        ("Listed", "SHOW DATABASES LIKE 'LIST%'".to_string(), 2),
         ("Writes", respelled(compare::WRITES), 150),
         ("Views", respelled(&views), 150),
     ] {
@@ -263,6 +289,7 @@ async fn rights_guards_and_orders_hold_for_every_spelling() {
     commands_name_tables_in_any_case(cluster.port);
     traffic_rules_hold(&cluster, &mut root).await;
     images_are_kept(&cluster, &mut root).await;
+    images_are_put_back(&cluster, &mut root).await;
     orders_name_tables_in_any_case(&cluster, &mut root).await;
     cluster.stop();
 }
@@ -307,5 +334,11 @@ async fn a_catalog_follows_its_servers_unless_it_has_capitals() {
     run(&mut connect(cluster.port).await, &[rename]).await;
     let cluster = cluster.restart(2, &LOWER_CASE);
     wait_for(&cluster, "D.SMALL", "Ok(Some(6))").await;
+    // And back: two spellings are two tables again.
+    let cluster = cluster.restart(2, &[]);
+    wait_for(&cluster, "d.small", "Ok(Some(6))").await;
+    let other = "CREATE TABLE d.SMALL (id INT PRIMARY KEY) SHARD BY HASH (id)";
+    run(&mut connect(cluster.port).await, &[other]).await;
+    wait_for(&cluster, "d.SMALL", "Ok(Some(0))").await;
     cluster.stop();
 }

@@ -1,6 +1,8 @@
 //! The proxies' own database, `shardwright`, as the current one of a session.
 
-use crate::cluster::{error_of, shared};
+use crate::cluster::{connect, error_of, plain, shared};
+use crate::compare::Pair;
+use crate::objects::run;
 use crate::seeing::table;
 use crate::shardctl::fine;
 use mysql_async::prelude::Queryable;
@@ -147,4 +149,35 @@ async fn any_user_can_be_in_their_database() {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(codes.contains(&code), "{sql}: {code} {text}");
     }
+}
+
+/// In the catalog they could be granted and dropped, and the accounts of clients would get rights in them.
+#[tokio::test]
+async fn databases_of_the_shards_do_not_become_those_of_clients() {
+    let mut c = connect(shared().port).await;
+    run(&mut c, &["CREATE USER outsider IDENTIFIED BY 'p'"]).await;
+    for name in ["shardwright_move", "shardwright_sys", "mysql", "sys"] {
+        let create = format!("CREATE DATABASE {name}");
+        assert_eq!(error_of(&mut c, &create).await.0, 1007, "{name}");
+        run(&mut c, &[&format!("CREATE DATABASE IF NOT EXISTS {name}")]).await;
+        let grant = format!("GRANT SELECT ON {name}.* TO outsider");
+        assert!(c.query_drop(grant).await.is_err(), "{name}");
+    }
+    assert_eq!(error_of(&mut c, "USE shardwright_move").await.0, 1049);
+    run(&mut c, &["DROP USER outsider"]).await;
+}
+
+#[tokio::test]
+async fn databases_are_listed_by_a_pattern_as_on_one_server() {
+    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let mut pair = Pair::between(ours.await, theirs.await, "by_pattern").await;
+    pair.read("SHOW DATABASES LIKE 'by_patt%'").await;
+    pair.read("SHOW SCHEMAS LIKE 'BY_PATT%'").await;
+    pair.check(20);
+    let mut c = connect(shared().port).await;
+    assert!(
+        listed(&mut c, "SHOW DATABASES LIKE 'mysql'")
+            .await
+            .is_empty()
+    );
 }

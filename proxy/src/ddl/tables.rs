@@ -220,9 +220,8 @@ impl Change<'_> {
         run: Run<'_>,
     ) -> Result<(), Stop> {
         let catalog = self.worker.catalog();
-        // The proxy's own tables are there on every shard, though no client sees them.
-        let is_own = name.eq_ignore_ascii_case(shard::account::SYSTEM_DATABASE)
-            || router::virtual_tables::is_own(&catalog, name);
+        let is_own =
+            router::scope::is_of_shards(name) || router::virtual_tables::is_own(&catalog, name);
         if is_own || catalog.databases.contains_key(name) {
             let database = name.to_string();
             let exists = NameError::DatabaseExists { database };

@@ -72,7 +72,12 @@ async fn answered(s: &mut Session, list: &List, mut set: ResultSet, run: Run<'_>
     })
 }
 
-async fn list_of(s: &mut Session, shard: ShardId, text: &str) -> Result<ResultSet, Stop> {
+/// What a shard lists, as UTF-8.
+pub(super) async fn list_of(
+    s: &mut Session,
+    shard: ShardId,
+    text: &str,
+) -> Result<ResultSet, Stop> {
     let acquired = s
         .branches
         .acquire_to_read(&s.worker, &s.client, shard, false);

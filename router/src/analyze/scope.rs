@@ -19,6 +19,15 @@ pub fn is_system_schema(name: &str) -> bool {
 /// Databases that the proxies have on each shard. Clients know nothing of them.
 const OF_PROXIES: [&str; 2] = ["shardwright_sys", "shardwright_move"];
 
+/// True for a database that shards have beside those of the catalog. In the catalog it would be open to the
+/// accounts of clients, and could be dropped.
+pub fn is_of_shards(database: &str) -> bool {
+    let is_of_proxies = |own: &&str| database.eq_ignore_ascii_case(own);
+    // Where names keep their case, `MySQL` is another one.
+    ["mysql", "performance_schema", "sys"].contains(&database)
+        || OF_PROXIES.iter().any(is_of_proxies)
+}
+
 /// The first database of the proxies' own that a statement names, in whatever place.
 pub(crate) fn database_of_proxies(text: &[u8], tokens: &[Token]) -> Option<&'static str> {
     let mut pairs = tokens.iter().zip(tokens.iter().skip(1));
