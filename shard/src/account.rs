@@ -19,7 +19,7 @@ pub use definer::Definer;
 pub use ending::end_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
-pub use system::{SYSTEM_DATABASE, lock_name, prepare_system};
+pub use system::{lock_name, prepare_system};
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;

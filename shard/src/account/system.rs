@@ -7,8 +7,6 @@ use crate::login::Login;
 use crate::verbs::branch::COMMIT_ROLE;
 use sql::ident::quote_string;
 
-/// The database of the proxy's own tables.
-pub const SYSTEM_DATABASE: &str = "shardwright_sys";
 /// What each version adds to the one before it. All may run again: two proxies may start at once.
 const VERSIONS: [&[&str]; 5] = [
     &[
