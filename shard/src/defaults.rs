@@ -33,8 +33,8 @@ const REQUIRED: [(&str, &[&str], &str); 5] = [
     ),
     (
         "lower_case_table_names",
-        &["0"],
-        "the proxies would take `T` and `t` for two tables",
+        &["0", "1"],
+        "the proxies keep names as they are written, or with 1 in lower case",
     ),
 ];
 
@@ -125,6 +125,11 @@ impl ServerDefaults {
     /// True if a lock wait timeout ends the whole transaction.
     pub fn rolls_back_on_timeout(&self) -> bool {
         ["1", "ON"].contains(&self.get("innodb_rollback_on_timeout"))
+    }
+
+    /// True if lower_case_table_names is 1.
+    pub fn has_lower_case_names(&self) -> bool {
+        self.get("lower_case_table_names") == "1"
     }
 
     /// max_sort_length.
