@@ -210,10 +210,8 @@ impl Reader {
 
     fn map(&mut self, map: &TableMap) {
         self.is_inside = true;
-        let is_it = |t: &&MovingTable| {
-            t.name.database.eq_ignore_ascii_case(&map.database)
-                && t.name.table.eq_ignore_ascii_case(&map.table)
-        };
+        // The log has names as the server keeps them, and so has the catalog: `T` is another table than `t`.
+        let is_it = |t: &&MovingTable| t.name.database == map.database && t.name.table == map.table;
         // What this shard has of the others stays there.
         let is_read = |t: &MovingTable| t.sources.contains(&self.source) && is_it(&t);
         match self.tables.iter().position(is_read) {

@@ -47,3 +47,29 @@ async fn rows_are_followed_by_keys_of_every_type() {
     }
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tables_whose_names_differ_in_case_are_followed_apart() {
+    let cluster = Cluster::start("reshard-case", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    let tables = [
+        "CREATE DATABASE k",
+        "USE k",
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE T (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "INSERT INTO t SELECT seq, 0 FROM seq_1_to_20",
+        "INSERT INTO T SELECT seq, 0 FROM seq_101_to_120",
+    ];
+    run(&mut c, &tables).await;
+    fine(&cluster, &["reshard", "start", "--drain", "s2", "--wait"]);
+    run(&mut c, &["UPDATE t SET v = 1", "UPDATE T SET v = 2"]).await;
+    let jobs = super::jobs(&cluster);
+    assert_eq!(jobs.len(), 1, "both move in one job");
+    let job = jobs[0]["job"].to_string();
+    fine(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    for (table, sum) in [("t", 20), ("T", 40)] {
+        let found = c.query_first(format!("SELECT SUM(v) FROM {table}")).await;
+        assert_eq!(found.unwrap(), Some(sum), "{table}");
+    }
+    cluster.stop();
+}
