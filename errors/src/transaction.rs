@@ -27,6 +27,19 @@ area! {
         "Deadlock found when trying to get lock; try restarting transaction (it was one over several \
          shards, on all of which it is rolled back)";
 
+    /// A row whose sharding key changes goes to another shard. A write or locking read of several shards that
+    /// keeps no locks on gaps (READ COMMITTED, or a read under autocommit) could miss it or meet it twice.
+    /// Statements that name one sharding key do not get this error.
+    RowsMoved { tables: String, why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: its statement may have missed rows of {tables} that \
+         move between shards ({why}); repeat it";
+
+    /// Statements of any proxy could miss the rows that this transaction moves to other shards, unless that
+    /// proxy has heard of its COMMIT.
+    MoveUnheard { why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: it changes sharding keys, which every proxy must \
+         know, and {why}; repeat it once all proxies answer or are fenced";
+
     /// Every branch refused COMMIT, so that nothing of the transaction stays.
     CommitRefused { cause: String } = ER_ERROR_DURING_COMMIT, Aborted, Transaction:
         "COMMIT was refused, and the transaction is rolled back on every shard: {cause}";

@@ -5,6 +5,7 @@ mod commits;
 mod contenders;
 mod counters;
 pub mod epochs;
+mod key_moves;
 mod kill;
 mod log;
 mod sessions;
@@ -13,6 +14,7 @@ mod statistics;
 pub use commits::{CommitsAsked, HoldCommits, ReleaseCommits};
 pub use contenders::{BranchConnection, Contender, ContendersAsked, GiveWay};
 pub use counters::{Counters, CountersAsked, POOL_STATES};
+pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesAsked, TableBits};
 pub use kill::{KillAsked, Killed};
 pub use log::{LogAsked, Logged};
 pub use sessions::{KeptReshard, SessionView, SessionsAsked};
@@ -53,6 +55,12 @@ pub enum PeerCall {
     HoldCommits(HoldCommits),
     /// Let them go on.
     ReleaseCommits(ReleaseCommits),
+    /// A commit that moves rows to other shards begins.
+    KeyMove(KeyMove),
+    /// It has ended.
+    KeyMoveEnded(KeyMoveEnded),
+    /// Such commits that are on their way.
+    KeyMoves(KeyMovesAsked),
     /// What was counted by digest.
     Digests(DigestsAsked),
     /// Slow statements.
@@ -86,6 +94,12 @@ pub enum PeerAnswer {
     HoldCommits(bool),
     /// To [`PeerCall::ReleaseCommits`].
     ReleaseCommits(()),
+    /// To [`PeerCall::KeyMove`].
+    KeyMove(()),
+    /// To [`PeerCall::KeyMoveEnded`].
+    KeyMoveEnded(()),
+    /// To [`PeerCall::KeyMoves`].
+    KeyMoves(Vec<KeyMove>),
     /// To [`PeerCall::Digests`].
     Digests(DigestSums),
     /// To [`PeerCall::Slow`].
@@ -167,6 +181,9 @@ ask!(Counters(CountersAsked) -> Counters, repeatable: true);
 ask!(Contenders(ContendersAsked) -> Vec<Contender>, repeatable: true);
 ask!(Commits(CommitsAsked) -> Vec<String>, repeatable: true);
 ask!(ReleaseCommits(ReleaseCommits) -> (), repeatable: true);
+ask!(KeyMove(KeyMove) -> (), repeatable: true);
+ask!(KeyMoveEnded(KeyMoveEnded) -> (), repeatable: true);
+ask!(KeyMoves(KeyMovesAsked) -> Vec<KeyMove>, repeatable: true);
 ask!(GiveWay(GiveWay) -> bool, repeatable: true);
 ask!(Log(LogAsked) -> Logged, repeatable: true);
 ask!(Digests(DigestsAsked) -> DigestSums, repeatable: true);

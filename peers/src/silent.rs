@@ -46,6 +46,17 @@ impl Silent {
     pub fn is_dead(&self) -> bool {
         matches!(self, Silent::Closed(_) | Silent::NotItself(_))
     }
+
+    /// True if it neither announces commits that move rows nor relies on hearing of them: it has ended, has
+    /// not begun, or is of a version without them.
+    pub fn has_no_key_moves(&self) -> bool {
+        use CallRefused::{Starting, UnknownCall};
+        self.is_dead()
+            || matches!(
+                self,
+                Silent::NoPort(_) | Silent::Refused(Starting | UnknownCall { .. })
+            )
+    }
 }
 
 /// A proxy's refusal of a call.

@@ -17,6 +17,7 @@ mod hinted;
 mod in_place;
 mod insert;
 mod isolation;
+mod key_moves;
 pub(crate) mod kill;
 pub(crate) mod leased;
 mod lock_by_keys;

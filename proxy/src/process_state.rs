@@ -23,6 +23,7 @@ use tokio::sync::{Notify, mpsc};
 use txn::TransactionConfig;
 use txn::driver::RecoveryBoard;
 use txn::gate::CommitGate;
+use txn::key_moves::KeyMoves;
 use wire::auth::RsaKey;
 use wire::handshake::{CACHING_SHA2, NATIVE};
 
@@ -54,6 +55,8 @@ pub struct Shared {
     pub recovery: Arc<RecoveryBoard>,
     /// Where commits over several shards wait for snapshots.
     pub(crate) commits: Arc<CommitGate>,
+    /// Commits that move rows to other shards.
+    pub(crate) key_moves: Arc<KeyMoves>,
     /// Counters.
     pub metrics: Metrics,
     /// What is known of statements.

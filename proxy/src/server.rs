@@ -122,6 +122,7 @@ impl Proxy {
             transactions,
             recovery: Arc::default(),
             commits: Arc::default(),
+            key_moves: Arc::default(),
             meta,
             directory,
             users,

@@ -18,6 +18,7 @@ mod kept;
 mod lock_waits;
 pub(crate) mod long_data;
 mod measured;
+pub(crate) mod move_watch;
 pub(crate) mod outcome;
 pub(crate) mod settings;
 pub(crate) mod statement_end;

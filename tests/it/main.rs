@@ -41,6 +41,7 @@ mod interrupted;
 mod isolation;
 mod job_queue;
 mod joining;
+mod key_moves;
 mod key_values;
 mod killed_copies;
 mod locked_by_key;

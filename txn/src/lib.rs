@@ -17,6 +17,7 @@ pub mod deadlock;
 pub mod driver;
 pub mod gate;
 mod gid;
+pub mod key_moves;
 mod mode;
 pub mod orphans;
 pub mod recovery;

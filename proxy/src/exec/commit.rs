@@ -1,5 +1,6 @@
 //! COMMIT: on one shard as it is, on several by the protocol of the transaction's mode.
 
+mod announced;
 mod atomic;
 mod best_effort;
 mod provisional;
@@ -36,6 +37,11 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), Stop> {
         best_effort::check_branches_live(s).await?;
     }
     check_shards_stay(s).await?;
+    let moved = s.branches.transaction.open().map(|open| open.moved);
+    let announced = match moved.filter(|tables| !tables.is_empty()) {
+        Some(tables) => Some(Box::pin(announced::announce(s, tables)).await?),
+        None => None,
+    };
     s.branches.transaction = Transaction::Committing;
     let mut branches = s.branches.take_open();
     if branches.is_empty() {
@@ -49,12 +55,15 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), Stop> {
             let _own = s.worker.shared.recovery.own.begin(gid);
             Box::pin(atomic::run(s, gid, &mut branches)).await
         }
-        None => best_effort::run(s, &mut branches).await,
+        None => best_effort::run(s, &mut branches).await.map(|()| true),
     };
     s.branches.next = None;
     s.branches.transaction = Transaction::Idle;
     for branch in branches {
         s.branches.keep_if_pinned(branch);
     }
-    done
+    if let (Some(announced), Ok(true)) = (announced, &done) {
+        announced.end(s);
+    }
+    done.map(drop)
 }

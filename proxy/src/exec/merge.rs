@@ -28,7 +28,7 @@ use self::request::request;
 use self::rows::{End, Merge, Taken};
 use self::send::{failed, send};
 use super::streams::{ServerConns, Streams};
-use super::{Run, accepted, leased};
+use super::{Run, accepted, key_moves, leased};
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -217,6 +217,7 @@ async fn attempt(
             stopped?;
             let cuts = route.has_concat().then_some(&cuts);
             let (end, outcome) = learn(s, &streams, (writer.rows, found_rows), cuts).await?;
+            key_moves::check(s)?;
             skip_locked::release(s, &unused.unwrap_or_default()).await?;
             let status = status | (s.status() & SERVER_STATUS_IN_TRANS);
             s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));

@@ -1,7 +1,7 @@
 //! A read on several shards: all work at once, and their rows follow each other.
 
 use super::relay::{Part, RelayOptions};
-use super::{Run, leased, write};
+use super::{Run, key_moves, leased, write};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{Done, Outcome, Session, Stop};
@@ -14,6 +14,9 @@ use wire::reply::{OkPacket, put_eof};
 
 /// Sends the statement to each shard and passes the rows on, one shard's after the other's.
 pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Done {
+    if s.branches.move_watch.is_some() {
+        return Box::pin(run_with(s, shards, run, async |_| Ok(()))).await;
+    }
     Ok(pass_rows(s, shards, Part::Last, run).await?.0)
 }
 
@@ -27,6 +30,7 @@ pub(super) async fn run_with(
     let (outcome, warnings) = pass_rows(s, shards, Part::Middle, run).await?;
     if outcome.error.is_none() {
         behind(s).await?;
+        key_moves::check(s)?;
         let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
         let ok = OkPacket {
             status,

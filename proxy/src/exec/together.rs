@@ -4,8 +4,8 @@
 use super::merge::Merged;
 use super::write::Write;
 use super::{
-    Run, any_shard, gather, leased, lock_by_keys, lock_everywhere, merge, partial, scatter,
-    snapshot, stage, write,
+    Run, any_shard, gather, key_moves, leased, lock_by_keys, lock_everywhere, merge, partial,
+    scatter, snapshot, stage, write,
 };
 use crate::session::{Done, Outcome, Session, Stop};
 use errors::{AvailabilityError, Cause, ReadError};
@@ -18,7 +18,11 @@ use std::time::{Duration, Instant};
 pub(super) async fn run(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
     let is_cut =
         s.client.transactions.consistent_read && snapshot::open_for_read(s, f, run).await?;
-    let (done, worked) = timed(of_several(s, f, operator, run)).await;
+    let (done, worked) = match key_moves::begin(s, (f, &operator), run).await {
+        Ok(()) => timed(of_several(s, f, operator, run)).await,
+        Err(stop) => (Err(stop), Duration::ZERO),
+    };
+    key_moves::end(s, &done).await;
     s.branches.merged += worked;
     if is_cut {
         // It has changed nothing, and an error of COMMIT could not follow its rows.
@@ -79,7 +83,10 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
                 };
                 match merged {
                     Merged::Done(outcome) => return Ok(*outcome),
-                    Merged::NoRows(shard) => return leased::run(s, shard, f.pin, run).await,
+                    Merged::NoRows(shard) => {
+                        key_moves::check(s)?;
+                        return leased::run(s, shard, f.pin, run).await;
+                    }
                     Merged::Unfit => run.plan.is_unfit_to_merge.set(true),
                     Merged::NotThisTime => {}
                 }

@@ -2,7 +2,7 @@
 
 use super::leased::Answered;
 use super::request::Request;
-use super::{row_numbers, transaction};
+use super::{key_moves, row_numbers, transaction};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::transaction::Transaction;
@@ -299,6 +299,7 @@ async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Sto
         let sent: Vec<_> = write.shards().take(answers.len()).collect();
         return Err(undo(s, own, &sent, err).await);
     }
+    key_moves::check(s)?;
     Ok(Carried {
         ok: together(write, &answers),
         answers,

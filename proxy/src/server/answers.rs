@@ -46,6 +46,15 @@ impl Answering for Answers {
                     s.commits.release(r.holder);
                     PeerAnswer::ReleaseCommits(())
                 }
+                (PeerCall::KeyMove(one), Some(s)) => {
+                    s.key_moves.begin(one);
+                    PeerAnswer::KeyMove(())
+                }
+                (PeerCall::KeyMoveEnded(one), Some(s)) => {
+                    s.key_moves.end(&one.gid);
+                    PeerAnswer::KeyMoveEnded(())
+                }
+                (PeerCall::KeyMoves(_), Some(s)) => PeerAnswer::KeyMoves(s.key_moves.own()),
                 (PeerCall::Digests(asked), Some(s)) => PeerAnswer::Digests(s.digests(asked).await),
                 (PeerCall::Slow(asked), Some(s)) => PeerAnswer::Slow(s.slow_statements(&asked)),
                 (PeerCall::Load(asked), Some(s)) => {
@@ -63,6 +72,9 @@ impl Answering for Answers {
                 (PeerCall::Commits(_), None) => PeerAnswer::Commits(Vec::new()),
                 (PeerCall::HoldCommits(_), None) => PeerAnswer::HoldCommits(true),
                 (PeerCall::ReleaseCommits(_), None) => PeerAnswer::ReleaseCommits(()),
+                (PeerCall::KeyMove(_), None) => PeerAnswer::KeyMove(()),
+                (PeerCall::KeyMoveEnded(_), None) => PeerAnswer::KeyMoveEnded(()),
+                (PeerCall::KeyMoves(_), None) => PeerAnswer::KeyMoves(Vec::new()),
                 (PeerCall::Digests(_), None) => PeerAnswer::Digests(Default::default()),
                 (PeerCall::Slow(_), None) => PeerAnswer::Slow(Vec::new()),
                 (PeerCall::Load(_), None) => PeerAnswer::Load(Vec::new()),

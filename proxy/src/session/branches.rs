@@ -2,6 +2,7 @@
 
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
+use super::move_watch::MoveWatch;
 use super::outcome::Outcome;
 use super::steps::Steps;
 use super::stop::{Stop, without_account};
@@ -49,6 +50,8 @@ pub(crate) struct Branches {
     pub watch: Option<Watch>,
     /// How such a statement is ended without losing its branches.
     pub steps: Rc<Steps>,
+    /// Set while a statement runs whose rows must not move to other shards.
+    pub move_watch: Option<Box<MoveWatch>>,
     /// What the statement may change that runs.
     pub may_change: MayChange,
     /// A connection with locks of the session is gone: others may have them by now, so it must end.

@@ -1,5 +1,6 @@
 //! The state of a session's transaction.
 
+use peers::call::TableBits;
 use shard::Begin;
 use txn::{Gid, TransactionMode};
 
@@ -16,6 +17,8 @@ pub(crate) struct Open {
     pub mode: Option<TransactionMode>,
     /// The proxy opened it for one read under autocommit: the client does not see it.
     pub is_hidden: bool,
+    /// Tables of which it has moved rows to other shards.
+    pub moved: TableBits,
 }
 
 impl Open {
@@ -27,6 +30,7 @@ impl Open {
             gid: None,
             mode: None,
             is_hidden: false,
+            moved: TableBits::default(),
         }
     }
 }

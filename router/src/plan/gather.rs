@@ -224,7 +224,7 @@ pub fn shared_gather_of(
         names: &names,
     };
     let why = "its rows go to a temporary table".to_string();
-    read.check_quotients(None, Selected::Shown, &why)?;
+    read.check_view_values(None, Selected::Shown, &why)?;
     // Without its conditions whole tables would be locked.
     let parsed = sql::parse::parse(text, tokens, ctx.mode).ok();
     let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, tokens, p));

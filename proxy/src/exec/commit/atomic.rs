@@ -38,8 +38,8 @@ impl Request {
     }
 }
 
-/// Commits the branches, all or none.
-pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> Result<(), Stop> {
+/// Commits the branches, all or none. False if some may be left to recovery.
+pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> Result<bool, Stop> {
     let home = gid.home();
     let state = |b: &Branch| txn::commit::Branch {
         shard: b.shard,
@@ -106,7 +106,8 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         provisional::forget(s, gid, branches);
     }
-    conclude(s, gid, verdict, (ended, undone))
+    let is_whole = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
+    conclude(s, gid, verdict, (ended, undone)).map(|()| is_whole)
 }
 
 /// What follows when the answer of home to a COMMIT that `began` then was lost.

@@ -6,7 +6,7 @@ use super::leading;
 use super::pass::{self, Passed};
 use super::scratch::Scratch;
 use crate::exec::isolation::locks_gaps;
-use crate::exec::{Run, write};
+use crate::exec::{Run, key_moves, write};
 use crate::session::{Session, Stop};
 use errors::AvailabilityError;
 use router::plan::gather::GatherRoute;
@@ -40,7 +40,9 @@ pub(in crate::exec) async fn copy(
     let passes = Box::pin(passes(s, scratch, (route, locking), run));
     let filled = in_time((&worker, &steps), passes).await;
     // The time may be over in the middle of an answer that is not for the client.
-    filled.inspect_err(|_| s.io.rewind(mark))
+    let filled = filled.inspect_err(|_| s.io.rewind(mark))?;
+    key_moves::check(s)?;
+    Ok(filled)
 }
 
 async fn passes(

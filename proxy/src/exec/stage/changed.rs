@@ -8,11 +8,12 @@ use crate::exec::gather::scratch::Scratch;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
 use crate::session::{Session, Stop};
-use catalog::{Catalog, Placement, SameName, Table};
+use catalog::{Catalog, Placement, SameName, ShardId, Table};
 use errors::WriteError;
 use router::args::ParamRef;
 use router::plan::staged::{ChangeOrder, Changing, RowStatement, Staged, TargetShadow};
 use shard::{Batch, StreamEnd};
+use smallvec::SmallVec;
 use sql::insert::InsertVerb;
 
 /// Kinds of statements, as the writer has them.
@@ -132,6 +133,8 @@ struct Changes<'a, 's> {
     expected: [u64; 3],
     /// Some rows go and come again.
     moves: bool,
+    /// Some of them come to another shard.
+    leaves_shard: bool,
     order: &'a ChangeOrder,
     /// How many more rows may go.
     rows_left: u64,
@@ -177,12 +180,15 @@ pub(super) async fn write(
         explicit_ids: worker.shared.config.explicit_ids,
         expected: [0; 3],
         moves: false,
+        leaves_shard: false,
         order,
         rows_left: rows_max,
         adds: staged.upsert.is_some(),
     };
+    let mut leaves_shard = false;
     let work = async {
         let done = changes.all(scratch).await;
+        leaves_shard = changes.leaves_shard;
         let sums = changes.writer.end(done).await?;
         // A row that is rewritten counts twice.
         let found = [sums[REWRITE].affected / 2, sums[INSERT].affected];
@@ -196,6 +202,9 @@ pub(super) async fn write(
         }
     };
     let done = steps.wait((worker, &s.io, client), thread, work).await;
+    if leaves_shard && let Some(open) = s.branches.transaction.open_mut() {
+        open.moved.add(one.table.id);
+    }
     s.branches.after_steps(client, done).await
 }
 
@@ -260,6 +269,8 @@ impl Changes<'_, '_> {
                     self.judge.check(old, new, self.explicit_ids)?;
                     self.observe_id(old, new).await?;
                     self.moves = true;
+                    self.leaves_shard =
+                        self.leaves_shard || self.shards(old).await? != self.shards(new).await?;
                     self.put(DELETE, old).await?;
                 }
                 (Fate::Moved, true) => self.put(INSERT, new).await?,
@@ -288,10 +299,15 @@ impl Changes<'_, '_> {
         Ok(())
     }
 
+    async fn shards(&self, row: &[Cell<'_>]) -> Result<SmallVec<[ShardId; 2]>, Stop> {
+        let cell = |name: &str| self.judge.place(name).and_then(|i| row.get(i).copied());
+        shards_of(self.writer.worker(), self.catalog, self.judge.table, cell).await
+    }
+
     async fn put(&mut self, kind: usize, row: &[Cell<'_>]) -> Result<(), Stop> {
         let judge = &self.judge;
         let cell = |name: &str| judge.place(name).and_then(|i| row.get(i).copied());
-        for shard in shards_of(self.writer.worker(), self.catalog, judge.table, cell).await? {
+        for shard in self.shards(row).await? {
             self.expected[kind] += u64::from(self.writer.counts(shard));
             let put = |batch: &mut Batch| {
                 let key = judge.target.primary.iter().filter_map(|c| cell(c));

@@ -1,0 +1,236 @@
+//! Writes and locking reads of several shards do not miss a row that another transaction moves to another
+//! shard meanwhile: they fail, and can be repeated.
+
+use crate::atomic::bed::{Bed, log_in};
+use crate::atomic::line::{Act, Trap};
+use crate::cluster::error_of;
+use crate::objects::run;
+use crate::peers::signal;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::time::{Duration, Instant};
+
+const READ_COMMITTED: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
+const REPEATABLE_READ: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ";
+const UPDATE: &str = "UPDATE p SET v = v + 1 WHERE id = 2";
+const READS: [&str; 3] = [
+    "SELECT id FROM p WHERE id = 2 FOR UPDATE",
+    "SELECT id FROM p WHERE id = 2 ORDER BY v LOCK IN SHARE MODE",
+    "SELECT COUNT(*) FROM p WHERE id = 2 FOR UPDATE",
+];
+/// How long an event is awaited.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+async fn bed_with_tables(name: &str, mode: &'static str) -> Bed {
+    let bed = Bed::new(name, mode).await;
+    let columns = "(id INT AUTO_INCREMENT PRIMARY KEY, s INT, v INT)";
+    let tables = ["p", "q"].map(|t| format!("CREATE TABLE {t} {columns} SHARD BY HASH (s)"));
+    bed.set_up(&tables).await;
+    bed.set_up(&[
+        "CREATE TABLE log (id INT, v INT PRIMARY KEY) SHARD BY HASH (v)".to_string(),
+        format!(
+            "INSERT INTO p (s, v) VALUES ({0}, 0), ({0}, 0)",
+            bed.keys[0]
+        ),
+        "UPDATE p SET v = id".to_string(),
+    ])
+    .await;
+    bed
+}
+
+/// Takes row 2 to the shard where it is not.
+fn move_row(bed: &Bed) -> String {
+    let sum = bed.keys[0] + bed.keys[1];
+    format!("UPDATE p SET s = {sum} - s WHERE id = 2")
+}
+
+/// Waits until a statement waits for a lock on one shard, and none runs on the other.
+async fn until_one_shard_is_left(bed: &mut Bed) {
+    let until = Instant::now() + PATIENCE;
+    let state = "SELECT (SELECT COUNT(*) FROM information_schema.INNODB_LOCK_WAITS), COUNT(*) \
+                 FROM information_schema.PROCESSLIST WHERE DB = 'bank' AND INFO IS NOT NULL";
+    loop {
+        // The server renews its list of waits only if it was not read for 0.1 s.
+        tokio::time::sleep(Duration::from_millis(120)).await;
+        let mut states: Vec<(u32, u32)> = Vec::new();
+        for shard in &mut bed.behind {
+            states.extend(shard.query_first::<(u32, u32), _>(state).await.unwrap());
+        }
+        states.sort_unstable();
+        if states == [(0, 0), (1, 1)] {
+            return;
+        }
+        assert!(Instant::now() < until, "{states:?}");
+    }
+}
+
+/// The error of a statement, also one that comes behind rows.
+async fn outcome(c: &mut Conn, sql: &str) -> Result<(), (u16, String)> {
+    match c.query::<mysql_async::Row, _>(sql).await {
+        Ok(_) => Ok(()),
+        Err(mysql_async::Error::Server(e)) => Err((e.code, e.message)),
+        Err(e) => panic!("{sql}: {e}"),
+    }
+}
+
+/// What `sql` gives if it waits for row 2 while `mover` runs `change` and commits.
+async fn beside(
+    bed: &mut Bed,
+    (mover, change): (&mut Conn, &str),
+    (c, sql): (&mut Conn, &str),
+) -> Result<(), (u16, String)> {
+    run(mover, &["BEGIN", READS[0]]).await;
+    let commit = async {
+        until_one_shard_is_left(bed).await;
+        run(mover, &[change, "COMMIT"]).await;
+    };
+    let statement = async {
+        let done = outcome(c, sql).await;
+        // Shown if it has not waited.
+        println!("{sql}: {done:?}");
+        done
+    };
+    tokio::join!(statement, commit).0
+}
+
+fn assert_moved(got: Result<(), (u16, String)>, sql: &str) {
+    let is_moved =
+        |(code, text): &(u16, String)| *code == 1213 && text.contains("bank.p that move");
+    assert!(got.as_ref().is_err_and(is_moved), "{sql}: {got:?}");
+}
+
+async fn session(port: u16) -> Conn {
+    let mut c = log_in(port).await.unwrap();
+    run(&mut c, &[READ_COMMITTED]).await;
+    c
+}
+
+async fn values(c: &mut Conn) -> Vec<u32> {
+    c.query("SELECT v FROM p ORDER BY id").await.unwrap()
+}
+
+/// In mode `compensating` the first change of a table on a shard needs the table for itself.
+async fn keep_images(bed: &Bed, c: &mut Conn) {
+    for key in &bed.keys {
+        let at_home = format!("DELETE FROM moves WHERE k = {key}");
+        for table in ["p", "q", "log"] {
+            let everywhere = format!("DELETE FROM {table}");
+            run(c, &["BEGIN", &at_home, &everywhere, "ROLLBACK"]).await;
+        }
+    }
+}
+
+async fn statements_beside_moves(name: &str, mode: &'static str) {
+    let mut bed = bed_with_tables(name, mode).await;
+    let (first, second) = (bed.proxy(), bed.proxy());
+    let (mut mover, change) = (session(first.port).await, move_row(&bed));
+    let writes = [
+        UPDATE,
+        "UPDATE p SET v = v + 1",
+        "DELETE FROM p WHERE id = 2",
+        "UPDATE p SET v = v + 1 WHERE id = 2 ORDER BY v LIMIT 5",
+        "INSERT INTO log SELECT id, v FROM p WHERE id = 2 FOR UPDATE",
+    ];
+    for port in [first.port, second.port] {
+        let mut c = session(port).await;
+        keep_images(&bed, &mut c).await;
+        for sql in writes.iter().chain(&READS) {
+            assert_moved(
+                beside(&mut bed, (&mut mover, &change), (&mut c, sql)).await,
+                sql,
+            );
+        }
+        // Nothing is left of a transaction, as the code says.
+        run(&mut c, &["BEGIN", "INSERT INTO log VALUES (1, 1)"]).await;
+        assert_moved(
+            beside(&mut bed, (&mut mover, &change), (&mut c, UPDATE)).await,
+            UPDATE,
+        );
+        run(&mut c, &["COMMIT", REPEATABLE_READ]).await;
+        let logged: Vec<u32> = c.query("SELECT id FROM log").await.unwrap();
+        assert_eq!((values(&mut c).await, logged), (vec![1, 2], vec![]));
+        for sql in READS {
+            assert_moved(
+                beside(&mut bed, (&mut mover, &change), (&mut c, sql)).await,
+                sql,
+            );
+        }
+    }
+    // Moves in other tables, and those that have ended, are not in the way.
+    let mut c = session(second.port).await;
+    run(
+        &mut c,
+        &[&format!("INSERT INTO q (s) VALUES ({})", bed.keys[0])],
+    )
+    .await;
+    let other = format!("UPDATE q SET s = {}", bed.keys[1]);
+    beside(&mut bed, (&mut mover, &other), (&mut c, UPDATE))
+        .await
+        .unwrap();
+    assert_eq!(values(&mut c).await, [1, 3]);
+
+    signal("-STOP", second.pid());
+    let (code, text) = error_of(&mut mover, &change).await;
+    signal("-CONT", second.pid());
+    assert!(code == 1213 && text.contains("proxy p2"), "{text}");
+    run(&mut c, &[UPDATE]).await;
+    assert_eq!(values(&mut c).await, [1, 4]);
+    drop((first, second));
+    bed.cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_statement_misses_a_row_that_moves_in_mode_xa() {
+    statements_beside_moves("key_moves_xa", "xa").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_statement_misses_a_row_that_moves_in_mode_compensating() {
+    statements_beside_moves("key_moves_undo", "compensating").await;
+}
+
+/// The row is gone from one shard and prepared on the other, where an UPDATE would pass it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_whose_proxy_has_died_is_waited_for() {
+    let mut bed = bed_with_tables("key_moves_dead", "xa").await;
+    // The cluster's own recovery has connections that are older than the lines with the traps.
+    for shard in &mut bed.behind {
+        let others = "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID()";
+        for id in shard.query::<u64, _>(others).await.unwrap() {
+            // It may have ended by itself.
+            let _ = shard.query_drop(format!("KILL {id}")).await;
+        }
+    }
+    let (dying, witness) = (bed.proxy(), bed.proxy());
+    let (mut mover, mut c) = (session(dying.port).await, session(witness.port).await);
+    run(&mut c, &[UPDATE]).await;
+    let at_home = format!("UPDATE p SET v = v WHERE s = {}", bed.keys[0]);
+    run(&mut mover, &["BEGIN", &at_home, &move_row(&bed)]).await;
+    let trap = |act| Trap {
+        text: "XA COMMIT",
+        after: 0,
+        act,
+    };
+    // Recovery is kept from ending it as well.
+    let lost = std::iter::repeat_n(Act::LoseRequest, 10_000);
+    bed.traps.arm(
+        [Act::KillBefore(dying.pid())]
+            .into_iter()
+            .chain(lost)
+            .map(trap),
+    );
+    assert!(mover.query_drop("COMMIT").await.is_err());
+    // Its recovery may have a way past the traps, by the addresses in its configuration.
+    let newcomer = bed.proxy_with("recovery_interval_ms = 60000\n");
+    let mut d = session(newcomer.port).await;
+    let (known, found) = tokio::join!(outcome(&mut c, UPDATE), outcome(&mut d, UPDATE));
+    assert_moved(known, "at a proxy that has heard of it");
+    assert_moved(found, "at one that began later");
+    bed.traps.disarm();
+    bed.settled().await;
+    run(&mut c, &[UPDATE]).await;
+    run(&mut d, &[UPDATE]).await;
+    assert_eq!(values(&mut c).await, [1, 5]);
+    drop((dying, witness, newcomer));
+    bed.cluster.stop();
+}
