@@ -109,6 +109,9 @@ impl Answering for Fake {
             PeerCall::Partitions(_) => PeerAnswer::Partitions(Vec::new()),
             PeerCall::Commits(_) => PeerAnswer::Commits(Vec::new()),
             PeerCall::Log(_) => PeerAnswer::Log(Ok(String::new())),
+            PeerCall::KeyMove(_) => PeerAnswer::KeyMove(()),
+            PeerCall::KeyMoveEnded(_) => PeerAnswer::KeyMoveEnded(()),
+            PeerCall::KeyMoves(_) => PeerAnswer::KeyMoves(Vec::new()),
         };
         Box::pin(async move { answer })
     }

@@ -32,6 +32,8 @@ impl Session {
         let done = self.branches.settle(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.statement_time.take();
+        // A statement that was cut off has left it.
+        self.branches.move_watch = None;
         self.publish();
         self.record(&done);
         match done {
