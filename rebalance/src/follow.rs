@@ -211,7 +211,8 @@ impl Reader {
     fn map(&mut self, map: &TableMap) {
         self.is_inside = true;
         // The log has names as the server keeps them, and so has the catalog: `T` is another table than `t`.
-        let is_it = |t: &&MovingTable| t.name.database == map.database && t.name.table == map.table;
+        let is_it =
+            |t: &&MovingTable| *t.name.database == *map.database && *t.name.table == *map.table;
         // What this shard has of the others stays there.
         let is_read = |t: &MovingTable| t.sources.contains(&self.source) && is_it(&t);
         match self.tables.iter().position(is_read) {
