@@ -1,7 +1,7 @@
 //! Writes and locking reads of several shards do not miss a row that another transaction moves to another
 //! shard meanwhile: they fail, and can be repeated.
 
-use crate::atomic::bed::{Bed, log_in};
+use crate::atomic::bed::{Bed, QUICK, log_in};
 use crate::atomic::line::{Act, Trap};
 use crate::cluster::error_of;
 use crate::objects::run;
@@ -122,7 +122,9 @@ async fn keep_images(bed: &Bed, c: &mut Conn) {
 
 async fn statements_beside_moves(name: &str, mode: &'static str) {
     let mut bed = bed_with_tables(name, mode).await;
-    let (first, second) = (bed.proxy(), bed.proxy());
+    // On a busy machine, a late answer would roll a move back.
+    let patient = format!("{QUICK}[peers]\ncall_timeout_ms = 4000\n");
+    let (first, second) = (bed.proxy_with(&patient), bed.proxy_with(&patient));
     let (mut mover, change) = (session(first.port).await, move_row(&bed));
     let writes = [
         UPDATE,
@@ -173,7 +175,12 @@ async fn statements_beside_moves(name: &str, mode: &'static str) {
     let (code, text) = error_of(&mut mover, &change).await;
     signal("-CONT", second.pid());
     assert!(code == 1213 && text.contains("proxy p2"), "{text}");
-    run(&mut c, &[UPDATE]).await;
+    // The announcement that it had not read may arrive in the middle of a statement.
+    let until = Instant::now() + PATIENCE;
+    while let got @ Err(_) = outcome(&mut c, UPDATE).await {
+        assert!(Instant::now() < until, "{got:?}");
+        assert_moved(got, UPDATE);
+    }
     assert_eq!(values(&mut c).await, [1, 4]);
     drop((first, second));
     bed.cluster.stop();
@@ -189,11 +196,8 @@ async fn no_statement_misses_a_row_that_moves_in_mode_compensating() {
     statements_beside_moves("key_moves_undo", "compensating").await;
 }
 
-/// The row is gone from one shard and prepared on the other, where an UPDATE would pass it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_whose_proxy_has_died_is_waited_for() {
-    let mut bed = bed_with_tables("key_moves_dead", "xa").await;
-    // The cluster's own recovery has connections that are older than the lines with the traps.
+/// The cluster's own recovery has connections that are older than the lines with the traps.
+async fn close_older_connections(bed: &mut Bed) {
     for shard in &mut bed.behind {
         let others = "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID()";
         for id in shard.query::<u64, _>(others).await.unwrap() {
@@ -201,11 +205,10 @@ async fn a_move_whose_proxy_has_died_is_waited_for() {
             let _ = shard.query_drop(format!("KILL {id}")).await;
         }
     }
-    let (dying, witness) = (bed.proxy(), bed.proxy());
-    let (mut mover, mut c) = (session(dying.port).await, session(witness.port).await);
-    run(&mut c, &[UPDATE]).await;
-    let at_home = format!("UPDATE p SET v = v WHERE s = {}", bed.keys[0]);
-    run(&mut mover, &["BEGIN", &at_home, &move_row(&bed)]).await;
+}
+
+/// Leaves a branch prepared until the traps are disarmed.
+async fn die_in_commit(bed: &Bed, c: &mut Conn, proxy: i32) {
     let trap = |act| Trap {
         text: "XA COMMIT",
         after: 0,
@@ -213,13 +216,22 @@ async fn a_move_whose_proxy_has_died_is_waited_for() {
     };
     // Recovery is kept from ending it as well.
     let lost = std::iter::repeat_n(Act::LoseRequest, 10_000);
-    bed.traps.arm(
-        [Act::KillBefore(dying.pid())]
-            .into_iter()
-            .chain(lost)
-            .map(trap),
-    );
-    assert!(mover.query_drop("COMMIT").await.is_err());
+    bed.traps
+        .arm([Act::KillBefore(proxy)].into_iter().chain(lost).map(trap));
+    assert!(c.query_drop("COMMIT").await.is_err());
+}
+
+/// The row is gone from one shard and prepared on the other, where an UPDATE would pass it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_whose_proxy_has_died_is_waited_for() {
+    let mut bed = bed_with_tables("key_moves_dead", "xa").await;
+    close_older_connections(&mut bed).await;
+    let (dying, witness) = (bed.proxy(), bed.proxy());
+    let (mut mover, mut c) = (session(dying.port).await, session(witness.port).await);
+    run(&mut c, &[UPDATE]).await;
+    let at_home = format!("UPDATE p SET v = v WHERE s = {}", bed.keys[0]);
+    run(&mut mover, &["BEGIN", &at_home, &move_row(&bed)]).await;
+    die_in_commit(&bed, &mut mover, dying.pid()).await;
     // Its recovery may have a way past the traps, by the addresses in its configuration.
     let newcomer = bed.proxy_with("recovery_interval_ms = 60000\n");
     let mut d = session(newcomer.port).await;
@@ -232,5 +244,38 @@ async fn a_move_whose_proxy_has_died_is_waited_for() {
     run(&mut d, &[UPDATE]).await;
     assert_eq!(values(&mut c).await, [1, 5]);
     drop((dying, witness, newcomer));
+    bed.cluster.stop();
+}
+
+/// Each statement is the first of its proxy, which has not heard what began before it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn where_no_key_has_changed_nothing_is_waited_for() {
+    let mut bed = bed_with_tables("key_moves_none", "xa").await;
+    close_older_connections(&mut bed).await;
+    let (dying, second) = (bed.proxy(), bed.proxy());
+    let (mut c, mut d) = (session(dying.port).await, session(second.port).await);
+    signal("-STOP", dying.pid());
+    let beside_silent = outcome(&mut d, UPDATE).await;
+    signal("-CONT", dying.pid());
+
+    let inserts = [0, 1].map(|n| format!("INSERT INTO moves VALUES ({}, 1)", bed.keys[n]));
+    run(&mut c, &["BEGIN", &inserts[0], &inserts[1]]).await;
+    die_in_commit(&bed, &mut c, dying.pid()).await;
+    let third = bed.proxy_with("recovery_interval_ms = 60000\n");
+    let beside_prepared = outcome(&mut session(third.port).await, UPDATE).await;
+    bed.traps.disarm();
+    bed.settled().await;
+
+    let fourth = bed.proxy();
+    let mut e = session(fourth.port).await;
+    signal("-KILL", bed.servers[1].pid);
+    let (code, text) = error_of(&mut e, UPDATE).await;
+    bed.start_dead_servers().await;
+    let without_shard = text.contains("that move").then_some((code, text));
+    assert_eq!(
+        (beside_silent, beside_prepared, without_shard),
+        (Ok(()), Ok(()), None)
+    );
+    drop((dying, second, third, fourth));
     bed.cluster.stop();
 }

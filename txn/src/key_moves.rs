@@ -9,9 +9,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// Open moves that are remembered. Beyond that, proxies and shards are asked anew, as after a start.
 const OPEN_MAX: usize = 10_000;
 
+/// A shard has a decision under this name from before its first move is announced. No transaction has the
+/// name, and as it is later than all, the decision is never forgotten.
+pub const MARK: &str = "ffffffffffffffffffffffffffffffff";
+
 /// The moves that one proxy knows of.
 #[derive(Debug, Default)]
-pub struct KeyMoves(Mutex<Known>);
+pub struct KeyMoves {
+    known: Mutex<Known>,
+    /// Held while shards are asked: that takes connections beside the pools, which many would exhaust.
+    pub asking: tokio::sync::Mutex<()>,
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -23,6 +31,10 @@ struct Known {
     since: u64,
     /// Shards that were searched since then, after the proxies were asked.
     searched: BTreeSet<ShardId>,
+    /// Shards that had no [`MARK`] since then: all their moves are heard of.
+    unmarked: BTreeSet<ShardId>,
+    /// Shards that have it.
+    marked: BTreeSet<ShardId>,
     /// The last announcement for each place of [`TableBits`].
     last: Vec<u64>,
     open: Vec<OpenMove>,
@@ -74,6 +86,16 @@ impl Known {
         self.clock += 1;
         self.since = self.clock;
         self.searched.clear();
+        self.unmarked.clear();
+    }
+
+    /// Those between which a row may be moving unheard of. That takes two.
+    fn doubtful(&self, shards: &[ShardId]) -> Vec<ShardId> {
+        let rest = shards.iter().filter(|s| !self.unmarked.contains(s));
+        match rest.clone().count() < 2 || rest.clone().all(|s| self.searched.contains(s)) {
+            true => Vec::new(),
+            false => rest.copied().collect(),
+        }
     }
 
     /// A proxy that was fenced has not been called meanwhile.
@@ -96,7 +118,7 @@ impl Known {
 
 impl KeyMoves {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Before a session here announces one.
@@ -133,6 +155,29 @@ impl KeyMoves {
         self.known().open.retain(|m| m != ended);
     }
 
+    /// True if the shard is known to have the [`MARK`].
+    pub fn is_marked(&self, shard: ShardId) -> bool {
+        self.known().marked.contains(&shard)
+    }
+
+    /// It has.
+    pub fn note_marked(&self, shard: ShardId) {
+        self.known().marked.insert(shard);
+    }
+
+    /// It had none after `asked`.
+    pub fn note_unmarked(&self, asked: MoveClock, shard: ShardId) {
+        let mut known = self.known();
+        if known.since <= asked.0 {
+            known.unmarked.insert(shard);
+        }
+    }
+
+    /// Those of a statement's shards that make its outlook unknown.
+    pub fn doubtful(&self, shards: &[ShardId]) -> Vec<ShardId> {
+        self.known().doubtful(shards)
+    }
+
     /// What the proxies and these shards had open, asked after `asked`.
     pub fn catch_up(&self, asked: MoveClock, shards: &[ShardId], open: Vec<OpenMove>) {
         let mut known = self.known();
@@ -147,7 +192,7 @@ impl KeyMoves {
         let mut known = self.known();
         known.follow(incarnation);
         let now = MoveClock(known.clock);
-        if !shards.iter().all(|s| known.searched.contains(s)) {
+        if !known.doubtful(shards).is_empty() {
             return Outlook::Unknown(now);
         }
         let matters = |m: &&OpenMove| match m {
@@ -166,7 +211,9 @@ impl KeyMoves {
         let mut known = self.known();
         known.follow(incarnation);
         let mut last = tables.places().filter_map(|n| known.last.get(n));
-        known.since <= then.0 && last.all(|at| *at <= then.0)
+        // Where no move was ever seen, a new registration is no reason to fail.
+        let has_seen_none = known.last.is_empty() && known.marked.is_empty();
+        (has_seen_none || known.since <= then.0) && last.all(|at| *at <= then.0)
     }
 }
 
@@ -215,8 +262,11 @@ mod tests {
     fn a_proxy_that_was_fenced_relies_on_nothing_of_before() {
         let moves = KeyMoves::default();
         let before = quiet(&moves, 1);
+        assert!(moves.is_quiet_since(2, table(1), before), "no move so far");
+        moves.note_marked(SHARDS[0]);
         assert!(!moves.is_quiet_since(2, table(1), before));
         moves.catch_up(before, &SHARDS, Vec::new());
+        moves.note_unmarked(before, SHARDS[1]);
         let outlook = moves.outlook(2, table(1), &SHARDS);
         assert!(matches!(outlook, Outlook::Unknown(_)));
     }

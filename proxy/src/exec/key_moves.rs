@@ -44,8 +44,12 @@ pub(super) async fn begin(
     let moves = &s.worker.shared.key_moves;
     let since = match moves.outlook(incarnation(s), tables, &shards) {
         Outlook::Quiet(now) => now,
-        _ => {
+        outlook => {
             let worker = s.worker.clone();
+            if let Outlook::Unknown(now) = outlook {
+                let marks = Box::pin(open_moves::read_marks(&worker, now, &shards));
+                s.unless_ended(marks).await??;
+            }
             let quiet = Box::pin(open_moves::wait(&worker, tables, &shards));
             let quiet = s.unless_ended(quiet).await?;
             quiet.map_err(|why| moved(&names, why))?

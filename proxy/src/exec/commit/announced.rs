@@ -1,9 +1,12 @@
 //! A commit that moves rows to other shards is known to every proxy before it begins (decision 51).
 
 use crate::session::{Session, Stop};
+use crate::worker::Worker;
+use catalog::ShardId;
 use errors::TransactionError;
 use peers::call::{KeyMove, KeyMoveEnded, TableBits};
-use txn::key_moves::OwnMove;
+use shard::ShardError;
+use txn::key_moves::{MARK, OwnMove};
 
 /// Such a commit. If it is dropped without [`Announced::end`], proxies ask the shards what became of it.
 pub(super) struct Announced {
@@ -22,6 +25,17 @@ impl Announced {
     }
 }
 
+/// Before the list of proxies is read: one that is not in it yet will find the marks.
+async fn mark(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardError> {
+    let (moves, catalog) = (&worker.shared.key_moves, worker.catalog());
+    for &shard in shards.iter().filter(|s| !moves.is_marked(**s)) {
+        let mut conn = worker.own_conn(&catalog, shard).await?;
+        conn.abort_unless_committed(MARK).await?;
+        moves.note_marked(shard);
+    }
+    Ok(())
+}
+
 /// Announces that rows of these tables move. If a proxy may not have heard, the transaction is rolled back.
 pub(super) async fn announce(s: &mut Session, tables: TableBits) -> Result<Announced, Stop> {
     let open = s.branches.iter().filter(|b| b.open);
@@ -32,6 +46,11 @@ pub(super) async fn announce(s: &mut Session, tables: TableBits) -> Result<Annou
         s.branches.rollback_all().await;
         return Err(TransactionError::NoName.into());
     };
+    if let Err(error) = mark(&s.worker, &shards).await {
+        s.branches.rollback_all().await;
+        let cause = error.to_string();
+        return Err(TransactionError::RolledBack { cause }.into());
+    }
     let one = KeyMove {
         gid: gid.to_string(),
         tables,

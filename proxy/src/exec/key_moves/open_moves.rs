@@ -5,7 +5,7 @@ use catalog::ShardId;
 use peers::call::{KeyMove, KeyMovesAsked, TableBits};
 use shard::ShardError;
 use std::time::Duration;
-use txn::key_moves::{MoveClock, OpenMove, Outlook};
+use txn::key_moves::{MARK, MoveClock, OpenMove, Outlook};
 use txn::{Gid, Xid};
 
 /// How long a statement waits.
@@ -14,6 +14,32 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The longest. Until then a commit is expected to end by itself; from then on others are asked.
 const PAUSE_MAX: Duration = Duration::from_millis(32);
+
+/// Finds out on which shards no row has ever moved: for those, no proxy and no branch is waited for. Fails
+/// if nothing says that rows move, and too many shards do not answer.
+pub(super) async fn read_marks(
+    worker: &Worker,
+    asked: MoveClock,
+    shards: &[ShardId],
+) -> Result<(), ShardError> {
+    let (moves, catalog) = (&worker.shared.key_moves, worker.catalog());
+    let _turn = tokio::time::timeout(WAIT_MAX, moves.asking.lock()).await;
+    let mut failed = None;
+    for &shard in shards {
+        if moves.is_marked(shard) || !moves.doubtful(shards).contains(&shard) {
+            continue;
+        }
+        let read = async { worker.own_conn(&catalog, shard).await?.decision(MARK).await };
+        match read.await {
+            Ok(Some(_)) => moves.note_marked(shard),
+            Ok(None) => moves.note_unmarked(asked, shard),
+            Err(e) => failed = Some(e),
+        }
+    }
+    let doubtful = moves.doubtful(shards);
+    let is_stuck = !doubtful.is_empty() && !doubtful.iter().any(|s| moves.is_marked(*s));
+    failed.filter(|_| is_stuck).map_or(Ok(()), Err)
+}
 
 /// A moment at which no move of these tables is open; or why none has come.
 pub(super) async fn wait(
@@ -26,19 +52,31 @@ pub(super) async fn wait(
     let waiting = async {
         let mut pause = PAUSE_MIN;
         loop {
-            match moves.outlook(me.registered().incarnation, tables, shards) {
+            let outlook = || moves.outlook(me.registered().incarnation, tables, shards);
+            let turn = match outlook() {
                 Outlook::Quiet(now) => return now,
-                Outlook::Unknown(now) => match open_now(worker, shards).await {
-                    Ok(open) => moves.catch_up(now, shards, open),
-                    Err(unknown) => why = unknown,
-                },
-                Outlook::Open(open) if pause == PAUSE_MAX => {
+                Outlook::Open(_) if pause < PAUSE_MAX => None,
+                _ => tokio::time::timeout(PAUSE_MAX, moves.asking.lock())
+                    .await
+                    .ok(),
+            };
+            // The one before it may have found the answer.
+            match turn.map(|turn| (turn, outlook())) {
+                Some((_, Outlook::Quiet(now))) => return now,
+                Some((_turn, Outlook::Unknown(now))) => {
+                    let shards = moves.doubtful(shards);
+                    match open_now(worker, &shards).await {
+                        Ok(open) => moves.catch_up(now, &shards, open),
+                        Err(unknown) => why = unknown,
+                    }
+                }
+                Some((_turn, Outlook::Open(open))) => {
                     why = "a commit over several shards has not ended".to_string();
                     if let Err(unknown) = settle(worker, &open).await {
                         why = unknown;
                     }
                 }
-                Outlook::Open(_) => {}
+                None => {}
             }
             tokio::time::sleep(pause).await;
             pause = PAUSE_MAX.min(pause * 2);
