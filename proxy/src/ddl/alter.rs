@@ -39,7 +39,8 @@ impl Change<'_> {
                     self.check_ids_are_kept(&entry, column, run).await?;
                 }
                 AlterAction::ExchangePartition(Some(other)) => {
-                    if self.table(other)?.1.placement != entry.placement {
+                    let (_, other) = self.table(other)?;
+                    if other.placement != entry.placement {
                         let table = name.to_string();
                         return Err(DdlError::ExchangePartition { table }.into());
                     }

@@ -27,7 +27,8 @@ pub fn with_shared_subqueries(text: &[u8], tokens: &[Token]) -> Vec<u8> {
         match (t.kind, open.last_mut()) {
             (TokenKind::Op(Op::LParen), _) => open.push(Inside::Other),
             (TokenKind::Op(Op::RParen), _) => {
-                if open.pop() == Some(Inside::Reads) {
+                let closed = open.pop();
+                if closed == Some(Inside::Reads) {
                     splices.replace(t.range(), " LOCK IN SHARE MODE)");
                 }
             }
