@@ -39,20 +39,14 @@ area! {
     NestedDynamic = ER_UNSUPPORTED_PS, Unsupported, No:
         "This command is not supported in the prepared statement protocol yet";
 
-    /// PREPARE of DDL, SET, transaction control and SHOW of the proxy's own.
-    PrepareOfProxy = ER_UNSUPPORTED_PS, Unsupported, No:
-        "PREPARE as an SQL statement is not supported for what the proxy itself does; use EXECUTE \
-         IMMEDIATE, or send the statement";
+    /// USING has more or fewer values than the text has parameters.
+    WrongValues = ER_WRONG_ARGUMENTS, Mistake, No:
+        "Incorrect arguments to EXECUTE";
 
-    /// The shard would answer for its connection to the proxy.
-    PrepareOfSession = ER_UNSUPPORTED_PS, Unsupported, No:
-        "PREPARE as an SQL statement is not supported for USER(), CONNECTION_ID(), ROW_COUNT(), \
-         FOUND_ROWS() and the like; use EXECUTE IMMEDIATE, or the prepared statements of your driver";
-
-    /// The name would be known on one connection to one shard.
-    PrepareSeveral = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "PREPARE as an SQL statement is not supported on tables with rows on several shards; use the \
-         driver's prepared statements";
+    /// Unless one server has the text of a PREPARE, its values are written into it.
+    ParameterPlace { place: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "EXECUTE of a text that is not for one server alone is not supported with a parameter {place}; \
+         write a user variable there, or use the prepared statements of your driver";
 
     /// Bulk executions are for INSERT, REPLACE, UPDATE and DELETE.
     NotInBulk = ER_UNSUPPORTED_PS, Mistake, No:
@@ -64,10 +58,10 @@ area! {
         "A bulk execution on tables with rows on several shards is supported for INSERT, UPDATE and DELETE \
          without RETURNING, with a value or NULL for each parameter; execute the statement row by row";
 
-    /// Expressions as texts, and EXECUTE IMMEDIATE ... USING.
+    /// Expressions as texts of PREPARE and EXECUTE IMMEDIATE, and behind USING.
     PreparedText = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "a prepared text is given as a string or in a user variable, and EXECUTE IMMEDIATE takes no \
-         USING; SET a user variable first";
+        "a prepared text is given as a string or in a user variable, and its values as user variables or \
+         literals; SET a user variable first";
 
     /// The variables hold for one statement, which must mean the same with them.
     SetStatement { only: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:

@@ -6,6 +6,7 @@
 mod dynamic;
 mod explain;
 mod get_diagnostics;
+mod named_text;
 mod resolve;
 mod set_statement;
 
@@ -85,7 +86,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
         Local::Account(statement) => ddl::account::run(s, statement, run).await,
         Local::Rule(rule) => ddl::rule::run(s, rule, run).await,
         Local::Prepare(text) => dynamic::prepare(s, text.as_deref(), run).await,
-        Local::ExecutePrepared => dynamic::execute_prepared(s, run).await,
+        Local::ExecutePrepared => dynamic::execute_prepared(s, run, self::run).await,
         Local::ExecuteImmediate(text) => {
             dynamic::execute_immediate(s, text.as_deref(), run, self::run).await
         }

@@ -234,7 +234,7 @@ impl Reader<'_> {
             self.server(FILES);
         }
         let runs_calls = match statement {
-            Statement::Ddl(ddl) => matches!(&**ddl, Ddl::CreateTable(t) if t.selects),
+            Statement::Ddl(ddl) => matches!(&**ddl, Ddl::CreateTable(t) if t.query.is_some()),
             Statement::Rule(_) | Statement::Show(_) => false,
             _ => true,
         };

@@ -56,11 +56,13 @@ pub fn shadow(
     });
     let kept = d.kept(&items, keeps);
     let mut columns = Vec::new();
-    let mut parts = Vec::new();
+    // As they are, and as they are where they may not count.
+    let (mut parts, mut uncounted) = (Vec::new(), Vec::new());
     for item in items.iter().filter(|i| d.is_column(i)) {
         let name = d.name(item.start).ok_or("a column without a name")?;
         if kept.contains(&name) {
             parts.push(d.column(item)?);
+            uncounted.push(d.uncounted(item)?);
             columns.push(name);
         }
     }
@@ -68,11 +70,11 @@ pub fn shadow(
     for item in items.iter().filter(|i| !d.is_column(i)) {
         keys.extend(d.key(item, &columns)?);
     }
-    for (part, column) in parts.iter_mut().zip(&columns) {
+    for (n, column) in columns.iter().enumerate() {
         // Clients see that a column has it; without a key that begins with it, it cannot.
         let first = format!("({}", quote_name(column));
         if !keys.iter().any(|key| key.contains(&first)) {
-            *part = part.replace(" AUTO_INCREMENT", "");
+            parts[n] = uncounted[n].clone();
         }
     }
     let (name, options) = (quote_qualified(database, table), d.options(end)?);
@@ -84,9 +86,7 @@ pub fn shadow(
     };
     let keyless = integer_key(&keys, &parts).map(|order| {
         let mut parts = parts.clone();
-        order
-            .iter()
-            .for_each(|n| parts[*n] = parts[*n].replace(" AUTO_INCREMENT", " DEFAULT 0"));
+        order.iter().for_each(|n| parts[*n] = uncounted[*n].clone());
         let create = create(&parts, "MyISAM");
         Keyless { create, order }
     });
@@ -322,6 +322,18 @@ impl Definition<'_> {
         }
         put(&self.slice(from..item.end));
         Ok(out)
+    }
+
+    /// The same with a default instead of AUTO_INCREMENT: an invisible column must have one of them.
+    fn uncounted(&self, item: &Range<usize>) -> Result<String, String> {
+        let Some(at) = item.clone().find(|t| self.is_word(*t, "AUTO_INCREMENT")) else {
+            return self.column(item);
+        };
+        let before = self.column(&(item.start..at))?;
+        Ok(format!(
+            "{before} DEFAULT 0 {}",
+            self.column(&(at + 1..item.end))?
+        ))
     }
 
     pub(crate) fn is_lossy(&self, at: usize) -> bool {

@@ -106,7 +106,12 @@ fn column(
             || auto && change == TargetUse::Insert && (is(at, "NOT") || is(at, "NULL"));
         if drops {
             text.push_str(&d.slice(from..at));
-            text.push(' ');
+            // It is what DEFAULT gives such a column, and an invisible one must have some.
+            text.push_str(if change == TargetUse::Insert {
+                " "
+            } else {
+                " DEFAULT 0 "
+            });
             from = at + 1;
         }
     }
@@ -143,7 +148,7 @@ mod tests {
         assert_eq!(t.auto_increment.as_deref(), Some("id"));
         assert_eq!(
             t.create,
-            "CREATE TEMPORARY TABLE `d`.`t` (`id` bigint(20) NOT NULL, `a` varchar(20) DEFAULT \
+            "CREATE TEMPORARY TABLE `d`.`t` (`id` bigint(20) NOT NULL DEFAULT 0, `a` varchar(20) DEFAULT \
              'AUTO_INCREMENT', `g` int(11) GENERATED ALWAYS AS (`id` + 1) VIRTUAL, `at` timestamp NOT NULL \
              DEFAULT current_timestamp() ON UPDATE current_timestamp(), PRIMARY KEY (`id`), UNIQUE KEY `id` \
              (`a`), KEY `k` (`at`), CONSTRAINT `c` CHECK (`id` > 0), `__shardwright_row` BIGINT UNSIGNED NOT \

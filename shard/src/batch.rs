@@ -37,6 +37,8 @@ pub struct Batch {
     row: Option<String>,
     /// See [`Self::assigning`].
     assigned: Vec<String>,
+    /// See [`Self::with_one_row_as`].
+    for_one_row: Option<String>,
     rows: usize,
     rows_max: usize,
     params: ParamList,
@@ -70,6 +72,7 @@ impl Batch {
             width,
             row: None,
             assigned: Vec::new(),
+            for_one_row: None,
             rows: 0,
             rows_max: (PARAMS_MAX / width.max(1)).max(1),
             params: ParamList::default(),
@@ -87,6 +90,12 @@ impl Batch {
     pub fn of_conditions(mut self, condition: &str) -> Self {
         self.row = Some(condition.to_string());
         self.rows_max = self.rows_max.min(CONDITIONS_MAX);
+        self
+    }
+
+    /// A single row has this statement instead, with the same parameters.
+    pub fn with_one_row_as(mut self, statement: Option<String>) -> Self {
+        self.for_one_row = statement;
         self
     }
 
@@ -218,7 +227,10 @@ impl Batch {
         let id = match known {
             Some(id) => id,
             None => {
-                let sql = [&self.head, self.rows_text().as_bytes(), &self.tail].concat();
+                let sql = match &self.for_one_row {
+                    Some(sql) if self.rows == 1 => sql.clone().into_bytes(),
+                    _ => [&self.head, self.rows_text().as_bytes(), &self.tail].concat(),
+                };
                 conn.prepare(&sql)
                     .await?
                     .map_err(|err| refused(conn, err))?

@@ -305,17 +305,13 @@ async fn nobody_is_taken_for_the_proxies_account() {
     .await;
     let view = "CREATE VIEW mine AS SELECT * FROM own WHERE owner = USER()";
     assert_eq!(error_of(&mut c, view).await.0, 1235);
-    for text in [
-        "SELECT USER()",
-        "SELECT ROW_COUNT()",
-        "UPDATE own SET id = CONNECTION_ID()",
-    ] {
-        let prepare = format!("PREPARE q FROM '{text}'");
-        assert_eq!(error_of(&mut c, &prepare).await.0, 1295, "{text}");
+    c.query_drop("PREPARE q FROM 'SELECT USER()'")
+        .await
+        .unwrap();
+    for text in ["EXECUTE q", "EXECUTE IMMEDIATE 'SELECT USER()'"] {
+        let user: Option<String> = c.query_first(text).await.unwrap();
+        assert!(user.unwrap().starts_with("root@"), "{text}");
     }
-    let at_once = "EXECUTE IMMEDIATE 'SELECT USER()'";
-    let user: Option<String> = c.query_first(at_once).await.unwrap();
-    assert!(user.unwrap().starts_with("root@"));
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 

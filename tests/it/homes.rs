@@ -117,7 +117,9 @@ async fn a_name_of_prepare_means_the_last_text_wherever_it_runs() {
     assert_eq!(c.query::<u8, _>("EXECUTE other").await.unwrap(), [12]);
     let follows =
         "PREPARE s FROM 'SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE()'";
-    assert_eq!(error_of(&mut c, follows).await.0, 1235);
+    let before = format!("USE prep2; {follows}; USE prep1; CREATE TABLE more (i INT)");
+    c.query_drop(before).await.unwrap();
+    assert_eq!(c.query::<u8, _>("EXECUTE s").await.unwrap(), [1]);
     c.query_drop("DEALLOCATE PREPARE one").await.unwrap();
     assert_eq!(error_of(&mut c, "EXECUTE one").await.0, 1243);
     assert_eq!(error_of(&mut c, "DROP PREPARE one").await.0, 1243);

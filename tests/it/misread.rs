@@ -241,7 +241,8 @@ async fn a_text_in_a_variable_is_planned_as_it_is_run() {
     .await;
     let count: Result<Option<u32>, _> = c.query_first("EXECUTE IMMEDIATE @a").await;
     assert!(count.is_err() || count.unwrap() == Some(20));
-    assert_eq!(error_of(&mut c, "PREPARE s FROM @a").await.0, 1235);
+    c.query_drop("PREPARE s FROM @a").await.unwrap();
+    assert_eq!(c.query_first("EXECUTE s").await.unwrap(), Some(20));
     cluster.stop();
 }
 

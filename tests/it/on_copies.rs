@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
 /// Each with a statement that takes two numbers, and the table that shows what it did.
-const CORPORA: [(&str, &str, &str); 5] = [
+const CORPORA: [(&str, &str, &str); 7] = [
     (
         "reading_views",
         include_str!("../compare/reading_views.sql"),
@@ -33,6 +33,16 @@ const CORPORA: [(&str, &str, &str); 5] = [
         "side_effects",
         include_str!("../compare/side_effects.sql"),
         "UPDATE t SET v = v + ? ORDER BY id LIMIT ?",
+    ),
+    (
+        "prepared_texts",
+        include_str!("../compare/prepared_texts.sql"),
+        "UPDATE t SET v = v + ? WHERE id < ?",
+    ),
+    (
+        "tables_from_queries",
+        include_str!("../compare/tables_from_queries.sql"),
+        "UPDATE t SET v = v + ? WHERE id < ?",
     ),
 ];
 
@@ -103,6 +113,34 @@ fn is_about_rows(sql: &str) -> bool {
 async fn views_subqueries_and_triggers_agree() {
     let mut ours = connect(shared().port).await;
     corpora_agree(&mut ours, &mut connect(plain().shard_port).await, true).await;
+}
+
+#[tokio::test]
+async fn one_row_with_a_key_of_several_columns_is_locked_alone() {
+    let (mut c, db) = database().await;
+    let tables = [
+        "CREATE TABLE t (k INT, id INT, v INT, PRIMARY KEY (k, id)) SHARD BY HASH (k)",
+        "INSERT INTO t SELECT seq, seq, 0 FROM seq_1_to_400",
+    ];
+    run(&mut c, &tables).await;
+    let mut other = connect(shared().port).await;
+    let start = format!("USE {db}; SET innodb_lock_wait_timeout = 1");
+    run(&mut other, &[&start]).await;
+    for change in [
+        "UPDATE t SET k = 1000 WHERE k = 5 AND id = 5",
+        "DELETE FROM t ORDER BY k LIMIT 1",
+    ] {
+        run(&mut c, &["BEGIN", change]).await;
+        for k in 200..220 {
+            let unrelated = format!("UPDATE t SET v = v + 1 WHERE k = {k} AND id = {k}");
+            run(&mut other, &[&unrelated]).await;
+        }
+        run(&mut c, &["COMMIT"]).await;
+    }
+    let left = c
+        .query_first("SELECT COUNT(*), MIN(k), MAX(k) FROM t")
+        .await;
+    assert_eq!(left.unwrap(), Some((399, 2, 1000)));
 }
 
 /// `c` and `other` have the same empty database.

@@ -234,7 +234,7 @@ async fn an_immediate_text_is_routed_like_any_other() {
     let all = column(&mut c, "EXECUTE IMMEDIATE @x", 0).await;
     assert_eq!(all.len(), 4);
     let using = "EXECUTE IMMEDIATE 'SELECT id FROM h WHERE id = ?' USING @x";
-    assert_eq!(error_of(&mut c, using).await.0, 1235);
+    assert!(column(&mut c, using, 0).await.is_empty());
     c.query_drop("INSERT INTO s VALUES (7, 8)").await.unwrap();
     c.query_drop("SET @y = 'SELECT v FROM s WHERE id = ?', @z = 7")
         .await
@@ -242,7 +242,8 @@ async fn an_immediate_text_is_routed_like_any_other() {
     c.query_drop("PREPARE p FROM @y").await.unwrap();
     assert_eq!(c.query_first("EXECUTE p USING @z").await.unwrap(), Some(8));
     c.query_drop("SET @y = 'SELECT v FROM h'").await.unwrap();
-    assert_eq!(error_of(&mut c, "PREPARE q FROM @y").await.0, 1235);
+    c.query_drop("PREPARE q FROM @y").await.unwrap();
+    assert_eq!(column(&mut c, "EXECUTE q", 0).await.len(), 4);
 }
 
 #[tokio::test]

@@ -1,11 +1,11 @@
 //! COM_STMT_BULK_EXECUTE: many executions of a statement in one command, which all succeed, or nothing stays.
 
-use super::execute::{current_plan, in_its_database, reading, refs_of, types_of};
+use super::execute::{current_plan, in_its_database, refs_of, types_of};
 use super::malformed::malformed_execute;
 use crate::exec::bound::{Bound, statement_key};
 use crate::exec::request::{Bulk, Request};
 use crate::exec::write::add_info;
-use crate::exec::{self, Run, leased, transaction};
+use crate::exec::{self, Run, leased, reading, transaction};
 use crate::plans::CachedPlan;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
@@ -32,7 +32,10 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_bulk_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    reading::as_prepared(s, &statement, async |s| execute(s, &statement, body).await).await
+    reading::as_prepared(s, (&statement.text, &statement.settings), async |s| {
+        execute(s, &statement, body).await
+    })
+    .await
 }
 
 async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> Done {

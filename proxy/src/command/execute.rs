@@ -1,11 +1,10 @@
 //! COM_STMT_EXECUTE: parameters are located, and the statement runs like any other.
 
 pub(super) mod as_text;
-pub(super) mod reading;
 
 use super::malformed::malformed_execute;
 use crate::exec::bound::{Bound, statement_key};
-use crate::exec::{self, Run};
+use crate::exec::{self, Run, reading};
 use crate::plans::CachedPlan;
 use crate::session::statements::ClientStatement;
 use crate::session::{Done, Session, Stop};
@@ -23,8 +22,10 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> Done {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    let done =
-        reading::as_prepared(s, &statement, async |s| execute(s, &statement, body).await).await;
+    let done = reading::as_prepared(s, (&statement.text, &statement.settings), async |s| {
+        execute(s, &statement, body).await
+    })
+    .await;
     // Also what an execution has left that did not get far: it must not become a part of the next one.
     s.client.statements.long.forget(statement.id);
     done

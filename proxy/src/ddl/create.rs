@@ -218,12 +218,12 @@ impl Change<'_> {
             return Ok((self.shards_of(&like), wanted));
         }
         let Some(rule) = rule else {
-            if t.selects {
+            if t.query.is_some() {
                 self.check_selects(home, run)?;
             }
             return Ok((vec![home], Wanted::Like(Placement::Single(home))));
         };
-        if t.selects {
+        if t.query.is_some() {
             let table = name.to_string();
             return Err(DdlError::SelectIntoSharded { table }.into());
         }

@@ -12,10 +12,10 @@ use router::names::{Common, named};
 use router::plan::ddl::text::NewTable;
 use router::traits::is_word;
 use router::{Plan, Refusal};
+use sql::Lexed;
 use sql::ddl::CreateTable;
 use sql::insert::InsertVerb;
 use sql::splice::Splices;
-use sql::{Lexed, Op, TokenKind};
 use wire::reply::OkPacket;
 
 /// The statement in parts.
@@ -89,11 +89,11 @@ pub(super) async fn run_temporary(
 pub(super) fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(Parts, usize)> {
     let plain = s.client.settings.utf8 || run.text.is_ascii();
     let possible = t.foreign_keys.is_empty() && plain;
-    if !t.selects || !possible || run.bound.is_some() {
+    if !possible || run.bound.is_some() {
         return None;
     }
     let name = Change::of(s).full_name(&t.table).ok()?;
-    let at = query_token(run)?;
+    let at = t.query?;
     let query = &run.lexed.tokens[at..];
     if named(run.catalog, s.client.database.name(), run.text, query).information_schema {
         return None;
@@ -129,21 +129,6 @@ async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<
         let _ = branch.conn()?.drop_temporary_tables(&[table]).await;
     }
     filled
-}
-
-/// Where the query begins, its parentheses included.
-fn query_token(run: Run<'_>) -> Option<usize> {
-    let tokens = &run.lexed.tokens[..];
-    let is = |i: usize, word: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, word));
-    let with = |i: usize| is(i, b"WITH") && !is(i + 1, b"SYSTEM") && !is(i + 1, b"PARSER");
-    // CREATE TABLE a TABLE b.
-    let created = (0..tokens.len()).find(|i| is(*i, b"TABLE"))?;
-    let table = |i: usize| i > created + 1 && is(i, b"TABLE");
-    let mut at = (0..tokens.len()).find(|i| is(*i, b"SELECT") || with(*i) || table(*i))?;
-    while at > 0 && tokens[at - 1].kind == TokenKind::Op(Op::LParen) {
-        at -= 1;
-    }
-    Some(at)
 }
 
 async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> Done {

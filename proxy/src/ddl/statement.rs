@@ -82,12 +82,12 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
         let made = Box::pin(from_session::run(s, t, home, run)).await;
         return made.unwrap_or_else(|| Err(WriteError::UserVariables.into()));
     }
-    if matches!(ddl, Ddl::CreateTable(t) if t.selects) {
+    let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
+    if has_query {
         check_reach(s, run)?;
     }
     let mut change = Change::of(s);
-    let is_select = |t: &sql::Token| router::traits::is_word(run.text, *t, b"SELECT");
-    change.has_query = matches!(ddl, Ddl::CreateTable(_)) && run.lexed.tokens.iter().any(is_select);
+    change.has_query = has_query;
     change.run(ddl, run).await?;
     let Change { ok, notes, .. } = change;
     Ok(answer(s, ok, notes, run))

@@ -114,7 +114,7 @@ async fn copy(
     run: Run<'_>,
 ) -> Result<Option<Done>, Stop> {
     let Some(like) = &t.like else {
-        if t.selects
+        if t.query.is_some()
             && let Some(refusal) = used(s, shard, run).await?
         {
             let made = Box::pin(from_session::run(s, t, shard, run)).await;

@@ -74,8 +74,17 @@ impl ClientStatement {
 /// text, before they know its number.
 const LAST_PREPARED: u32 = u32::MAX;
 
-/// The text of a PREPARE, which its server holds for good: whether it may still run there depends on what its
-/// names mean.
+/// Who has the text of a PREPARE.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TextKeeper {
+    /// A server, for good: whether it may still run there depends on what its names mean. With the epoch of
+    /// the catalog that it was planned against last.
+    Server { epoch: u64 },
+    /// The session alone.
+    Session,
+}
+
+/// The text of a PREPARE.
 #[derive(Clone)]
 pub(crate) struct PreparedText {
     pub text: Rc<str>,
@@ -83,13 +92,14 @@ pub(crate) struct PreparedText {
     pub mode: LexMode,
     /// The database that was current.
     pub database: CurrentDatabase,
-    /// The catalog that it was planned against last.
-    pub epoch: u64,
+    /// What the session had set, user variables aside.
+    pub settings: Rc<Settings>,
+    pub keeper: TextKeeper,
 }
 
 /// All prepared statements of a session.
 pub(crate) struct Statements {
-    /// Those of PREPARE, by name in lower case; not more than the connections know.
+    /// Those of PREPARE, by name in lower case; at most `prepared_per_session_max`.
     pub texts: HashMap<String, PreparedText>,
     pub long: PendingLongData,
     by_id: HashMap<u32, Rc<ClientStatement>>,

@@ -1,22 +1,25 @@
 //! Dynamic SQL: PREPARE and EXECUTE IMMEDIATE as statements.
 
+use super::named_text;
 use crate::exec::admission::{CarryOut, check_conditions};
-use crate::exec::{Run, call, default_shard, leased, moving, plan};
+use crate::exec::{Run, call, leased, moving, plan};
 use crate::plans::CachedPlan;
 use crate::session::branch::Branch;
-use crate::session::statements::PreparedText;
-use crate::session::{Done, Session, Stop};
+use crate::session::statements::{PreparedText, TextKeeper};
+use crate::session::{Done, Outcome, Session, Stop};
 use crate::worker::in_use::Using;
 use catalog::{Catalog, ShardId};
 use errors::PrepareError;
 use router::traits::is_word;
-use router::{Local, Plan, Planned, Refusal, Target};
+use router::{Plan, Planned, Refusal, Target};
 use shard::ServerConn;
+use sql::cursor::Cursor;
 use sql::ident::spelling_of;
 use sql::user_variable::one_spelling;
-use sql::{Lexed, Op, Token, TokenKind};
+use sql::{Lexed, TokenKind};
 use std::rc::Rc;
 use std::sync::Arc;
+use wire::reply::OkPacket;
 
 /// The statement name that stands at a token; names ignore case.
 fn prepared_name(run: Run<'_>, at: usize) -> Option<String> {
@@ -38,29 +41,15 @@ async fn text_of(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Result
 }
 
 async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, Stop> {
-    let tokens = &run.lexed.tokens;
-    let end = tokens
-        .iter()
-        .rposition(|t| t.kind != TokenKind::Op(Op::Semicolon));
-    let last = end.and_then(|i| Some((tokens.get(i.checked_sub(1)?)?, tokens.get(i)?)));
-    let names_text = |t: &Token| {
-        [&b"FROM"[..], b"IMMEDIATE"]
-            .iter()
-            .any(|w| is_word(run.text, *t, w))
-    };
-    let variable = last.filter(|(before, t)| t.kind == TokenKind::UserVar && names_text(before));
-    let Some((_, variable)) = variable else {
-        return Err(PrepareError::PreparedText.into());
-    };
-    let name = String::from_utf8_lossy(&run.text[variable.range()]).into_owned();
-    let pinned = s.branches.iter().find(|b| !b.pins.is_empty());
-    let shard = match pinned {
-        // What was assigned inside a statement is known there alone.
-        Some(branch) => branch.shard,
-        None => default_shard(s, run.catalog)?,
-    };
-    let acquired = s.branches.acquire(&s.worker, &s.client, shard, true);
-    acquired.await?;
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    let is_immediate = c.eat_all(&["EXECUTE", "IMMEDIATE"]);
+    let is_prepare = !is_immediate && c.eat("PREPARE") && c.name().is_some() && c.eat("FROM");
+    let variable = c.next().filter(|t| t.kind == TokenKind::UserVar);
+    let is_whole = is_prepare && c.at_end() || is_immediate && (c.at_end() || c.is_word("USING"));
+    let variable = variable.filter(|_| is_whole);
+    let variable = variable.ok_or(PrepareError::PreparedText)?;
+    let name = String::from_utf8_lossy(c.bytes(variable)).into_owned();
+    let shard = named_text::shard_with_variables(s, run).await?;
     let charset = s.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.text_in_variable(&name, &charset).await;
     let bytes = leased::ask_by(s, shard, read).await?;
@@ -69,7 +58,7 @@ async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, Stop>
     text.ok_or_else(|| Refusal::syntax(format!("{name} holds no statement")).into())
 }
 
-/// PREPARE name FROM text: the connection that knows it stays with the session.
+/// PREPARE name FROM text: a connection that knows it stays with the session.
 pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Done {
     // The name means the new text from here on, wherever it was known before, and nothing if that fails.
     let name = forget_prepared(s, run, 1);
@@ -78,32 +67,32 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
     let ctx = s.client.plan_context(&s.worker, run.catalog);
     let planned = Planned::of(ctx, inner.as_bytes(), &lexed);
     s.client.authorize(run.catalog, &planned.privileges)?;
-    let Some(shard) = home_of(s, &planned, inner.as_bytes(), &lexed, run)? else {
-        return Err(PrepareError::PrepareSeveral.into());
-    };
-    if planned.traits.of_session() {
-        return Err(PrepareError::PrepareOfSession.into());
-    }
-    let known: usize = s.branches.iter().map(|b| b.prepared_names.len()).sum();
+    let home = home_of(s, &planned, inner.as_bytes(), &lexed, run)?;
+    let name = name.ok_or_else(|| Refusal::syntax("PREPARE needs a name"))?;
     let max = s.worker.shared.config.prepared_per_session_max;
-    if known >= max {
+    if s.client.statements.texts.len() >= max {
         return Err(PrepareError::TooManyPrepared { max }.into());
     }
+    let mut text = PreparedText {
+        text: inner.into(),
+        mode: s.client.settings.mode,
+        database: s.client.database.clone(),
+        settings: s.client.settings.plain.clone(),
+        keeper: TextKeeper::Session,
+    };
+    // A server would answer USER() and the like for its connection to the proxy.
+    let Some(shard) = home.filter(|_| !planned.traits.of_session()) else {
+        return named_text::keep(s, name, text, run).await;
+    };
     let branch = s
         .branches
         .acquire(&s.worker, &s.client, shard, true)
         .await?;
     branch.pins.sql_prepare = true;
-    if let Some(name) = &name {
-        let text = PreparedText {
-            text: inner.into(),
-            mode: s.client.settings.mode,
-            database: s.client.database.clone(),
-            epoch: run.catalog.epoch,
-        };
-        s.client.statements.texts.insert(name.clone(), text);
-    }
-    branch.prepared_names.extend(name);
+    branch.prepared_names.push(name.clone());
+    let epoch = run.catalog.epoch;
+    text.keeper = TextKeeper::Server { epoch };
+    s.client.statements.texts.insert(name, text);
     leased::run(s, shard, None, run).await
 }
 
@@ -122,9 +111,7 @@ fn home_of(
         Plan::Insert(_) => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.home)),
         Plan::Databases(shard) if !s.client.user.is_of_cluster() => Ok(Some(*shard)),
-        Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => {
-            Err(PrepareError::PrepareOfProxy.into())
-        }
+        Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => Ok(None),
         Plan::Forward(f) => Ok(match &f.target {
             Target::Fixed(shard) => Some(*shard),
             // What a parameter says is not known yet, and a later USE must not change what the
@@ -138,13 +125,26 @@ fn home_of(
     }
 }
 
-/// EXECUTE name, DEALLOCATE PREPARE name, DROP PREPARE name: on the connection that knows it.
-pub(super) async fn execute_prepared(s: &mut Session, run: Run<'_>) -> Done {
+/// EXECUTE name, DEALLOCATE PREPARE name, DROP PREPARE name: by whoever has the text.
+pub(super) async fn execute_prepared(
+    s: &mut Session,
+    run: Run<'_>,
+    statement: impl CarryOut,
+) -> Done {
     let tokens = &run.lexed.tokens;
     let executes = tokens
         .first()
         .is_some_and(|t| is_word(run.text, *t, b"EXECUTE"));
     let name = prepared_name(run, if executes { 1 } else { 2 });
+    let known = name.as_ref().and_then(|n| s.client.statements.texts.get(n));
+    if let Some(known) = known.filter(|t| t.keeper == TextKeeper::Session).cloned() {
+        if executes {
+            return named_text::execute(s, &known, run, statement).await;
+        }
+        forget_prepared(s, run, 2);
+        s.put_ok(OkPacket::default(), run.more);
+        return Ok(Outcome::nothing());
+    }
     let knows = |b: &&Branch| name.as_ref().is_some_and(|n| b.prepared_names.contains(n));
     let Some(shard) = s.branches.iter().find(knows).map(|b| b.shard) else {
         let handler = name.unwrap_or_default();
@@ -202,12 +202,13 @@ async fn still_there(
         plan: &plan,
         ..run
     };
-    if known.epoch != catalog.epoch {
+    let epoch = catalog.epoch;
+    if known.keeper != (TextKeeper::Server { epoch }) {
         if home_of(s, &plan, text, &lexed, run)? != Some(shard) {
             return Err(PrepareError::NeedsPrepare.into());
         }
         if let Some(known) = s.client.statements.texts.get_mut(name) {
-            known.epoch = catalog.epoch;
+            known.keeper = TextKeeper::Server { epoch };
         }
     }
     if plan.traits.runs_statements {
@@ -254,26 +255,11 @@ pub(super) async fn execute_immediate(
     run: Run<'_>,
     statement: impl CarryOut,
 ) -> Done {
-    let inner = text_of(s, literal, run).await?;
-    let text = inner.as_bytes();
-    let mut lexed = lex(s, &inner)?;
-    let single = sql::split::statements(text, &lexed.tokens).len() == 1;
-    // The text may have been asked for: tables can have moved meanwhile.
-    let catalog = s.worker.catalog();
-    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    let nested = matches!(&plan.plan, Plan::Local(l) if matches!(
-        **l,
-        Local::ExecuteImmediate(_) | Local::Prepare(_) | Local::ExecutePrepared
-    ));
-    if nested || !single || !s.worker.flavor.get().mariadb || run.bound.is_some() {
+    const BEHIND_TEXT: usize = 3;
+    let text = text_of(s, literal, run).await?;
+    if !s.worker.flavor.get().mariadb {
         return Err(PrepareError::NestedDynamic.into());
     }
-    let inner = Run {
-        text,
-        lexed: &lexed,
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
-    Box::pin(statement(s, inner)).await
+    let values = named_text::values_given(s, BEHIND_TEXT, run).await?;
+    named_text::run_with(s, (text.as_bytes(), &values), run, statement).await
 }

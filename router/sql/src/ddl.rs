@@ -109,8 +109,8 @@ pub struct CreateTable {
     pub or_replace: bool,
     /// LIKE this table.
     pub like: Option<ObjectName>,
-    /// Rows come from a query (AS SELECT).
-    pub selects: bool,
+    /// Token index of the query that its rows come from, parentheses included.
+    pub query: Option<usize>,
     /// The rule in SHARD BY or in the COMMENT.
     pub rule: Option<Rule>,
     /// Bytes of the SHARD BY clause, which the shards must not see.
@@ -305,7 +305,7 @@ fn create_table(
         if_not_exists,
         or_replace,
         like: None,
-        selects: false,
+        query: None,
         rule: None,
         clause: None,
         foreign_keys: Vec::new(),
@@ -316,7 +316,7 @@ fn create_table(
         c.index += 2;
         out.like = Some(c.object_name()?);
         c.eat_op(Op::RParen);
-    } else if c.is_op(Op::LParen) && !c.is_word_at(1, "SELECT") {
+    } else if c.is_op(Op::LParen) && !begins_query(c) {
         let open = c.index;
         c.skip_group()?;
         out.foreign_keys = alter::foreign_keys(c.at(open), c.index);
@@ -327,7 +327,7 @@ fn create_table(
     }
 }
 
-/// Finds SELECT, COMMENT and SHARD BY behind the definitions.
+/// Finds the query, COMMENT and SHARD BY behind the definitions.
 fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), ClauseError> {
     while !c.at_end() {
         let start = c.position();
@@ -340,17 +340,25 @@ fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), Clause
             if let (Some(text), None) = (c.string(), &out.rule) {
                 out.rule = comment_rule(&text, start, folds)?;
             }
-        } else if c.is_word("SELECT")
-            || c.is_word("WITH") && !c.is_word_at(1, "SYSTEM")
-            || c.is_word("TABLE")
-        {
-            out.selects = true;
+        } else if begins_query(*c) {
+            out.query = Some(c.index);
             return Ok(());
+        } else if c.is_op(Op::LParen) && c.is_word_at(1, "PARTITION") {
+            // VALUES means bounds there. Without its end, the statement is a server's to refuse.
+            c.skip_group().or_else(|| c.next().map(drop));
         } else {
             c.next();
         }
     }
     Ok(())
+}
+
+/// True in front of a query, however many parentheses it is in.
+fn begins_query(mut c: Cursor<'_>) -> bool {
+    while c.eat_op(Op::LParen) {}
+    let is_with =
+        c.is_word("WITH") && !(c.is_word_at(1, "SYSTEM") && c.is_word_at(2, "VERSIONING"));
+    is_with || c.eat_one(&["SELECT", "TABLE", "VALUES"]).is_some()
 }
 
 /// The rule in a table comment such as 'shard by hash(user_id)'.

@@ -21,6 +21,7 @@ pub mod lock;
 pub mod mode;
 pub mod name_case;
 pub mod outline;
+pub mod parameters;
 pub mod parse;
 pub mod resolve;
 pub mod set;

@@ -55,6 +55,19 @@ pub(crate) fn string_of(text: &[u8], token: Token, mode: LexMode) -> Option<Stri
     String::from_utf8(bytes.into_owned()).ok()
 }
 
+/// A string literal with these bytes.
+pub fn quoted(text: &[u8], mode: LexMode) -> Vec<u8> {
+    let mut out = vec![b'\''];
+    for b in text {
+        if *b == b'\'' || *b == b'\\' && !mode.no_backslash_escapes {
+            out.push(*b);
+        }
+        out.push(*b);
+    }
+    out.push(b'\'');
+    out
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -268,7 +268,8 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
     }
     if at.eat_all(&["EXECUTE", "IMMEDIATE"]) {
         let text = at.string();
-        return Some(Statement::ExecuteImmediate(text.filter(|_| at.at_end())));
+        let is_whole = at.at_end() || at.is_word("USING");
+        return Some(Statement::ExecuteImmediate(text.filter(|_| is_whole)));
     }
     if at.is_word("EXECUTE")
         || at.is_word("DEALLOCATE")

@@ -54,7 +54,7 @@ pub enum Local {
     Account(AccountStatement),
     /// PREPARE; the text if it is a literal.
     Prepare(Option<String>),
-    /// EXECUTE, DEALLOCATE PREPARE: on the connection that knows the name.
+    /// EXECUTE, DEALLOCATE PREPARE: by the connection or the session that has the text.
     ExecutePrepared,
     /// EXECUTE IMMEDIATE; the text if it is a literal.
     ExecuteImmediate(Option<String>),
@@ -161,10 +161,8 @@ impl Local {
             }
             Local::Rule(rule) => of_rule(rule),
             Local::Account(_) => "change the catalog's users".into(),
-            Local::Prepare(_) => "prepare a text, on the shard it is for".into(),
-            Local::ExecutePrepared => {
-                "execute or drop, on the connection that knows the name".into()
-            }
+            Local::Prepare(_) => "prepare a text, on its one shard or in the session".into(),
+            Local::ExecutePrepared => "execute or drop, where the text is kept".into(),
             Local::ExecuteImmediate(_) => "plan and run a text".into(),
             Local::ShowUnsupported => "answer from the error catalogue".to_string(),
             Local::ShowShards

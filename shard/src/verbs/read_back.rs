@@ -2,6 +2,7 @@
 
 use crate::{ServerConn, ShardError, TextRow};
 use sql::ident::quote_name;
+use sql::parameters::ParameterValue;
 use wire::charset::charset_of;
 use wire::column::{ResultColumn, column_type as t};
 
@@ -193,6 +194,25 @@ fn user_literal(
             let collation = String::from_utf8_lossy(&collation);
             string_literal(&String::from_utf8_lossy(&hex), &collation)
         }
+    }
+}
+
+/// A user variable with this column and these bytes as a parameter.
+pub(super) fn parameter(
+    column: &ResultColumn,
+    value: Option<Vec<u8>>,
+    is_binary: bool,
+) -> ParameterValue {
+    match value {
+        None => ParameterValue::Literal("NULL".into()),
+        Some(digits) if column.kind == t::LONGLONG && column.flags & UNSIGNED != 0 => {
+            ParameterValue::Unsigned(String::from_utf8_lossy(&digits).into_owned())
+        }
+        number @ Some(_) if is_number(column.kind) => {
+            ParameterValue::Literal(user_literal(number, Some(Vec::new()), None, column).into())
+        }
+        Some(bytes) if is_binary => ParameterValue::Bytes(bytes),
+        Some(text) => ParameterValue::Text(text),
     }
 }
 

@@ -1,9 +1,11 @@
 //! Variables of a connection that the proxy sets or asks for by itself.
 
 use super::branch::COMMIT_ROLE;
+use super::read_back;
 use crate::conn::{Effect, Section, ServerAnswer, ServerConn};
 use crate::error::ShardError;
 use sql::ident::{quote_name, quote_string};
+use sql::parameters::ParameterValue;
 use sql::user_variable::one_spelling;
 use wire::framer::Expect;
 
@@ -17,6 +19,13 @@ const NAMES_ON_MYSQL: &str = "SELECT /*+ SET_VAR(sql_big_selects = 1) */ \
      ON v.THREAD_ID = t.THREAD_ID WHERE t.PROCESSLIST_ID = CONNECTION_ID()";
 /// The view that shows them to accounts that the manager has made there.
 pub(crate) const OWN_NAMES: &str = "shardwright_sys.own_variables";
+
+/// A user variable in a character set, whatever results are in.
+fn bytes_of(name: &str, charset: &str) -> String {
+    format!(
+        "CAST(IF(CHARSET({name}) = 'binary', {name}, CONVERT({name} USING {charset})) AS BINARY)"
+    )
+}
 
 impl ServerConn {
     /// The names of its user variables, without those by which the proxies say what a shard is to keep.
@@ -128,12 +137,28 @@ impl ServerConn {
         name: &str,
         charset: &str,
     ) -> Result<Option<Vec<u8>>, ShardError> {
-        let sql = format!(
-            "SELECT CAST(IF(CHARSET({name}) = 'binary', {name}, CONVERT({name} USING {charset})) AS BINARY)"
-        );
+        let sql = format!("SELECT {} LIMIT 1", bytes_of(name, charset));
         let answer = self.run(&sql).await?;
         let (_, rows) = answer.rows().map_err(|e| self.broken(e))?;
         Ok(rows.into_iter().flatten().next().flatten())
+    }
+
+    /// The same variable as a value of EXECUTE ... USING, for a statement in `charset`.
+    pub async fn parameter_in_variable(
+        &mut self,
+        name: &str,
+        charset: &str,
+    ) -> Result<ParameterValue, ShardError> {
+        let value = bytes_of(name, charset);
+        let sql =
+            format!("SELECT {name}, {value}, IF(CHARSET({name}) = 'binary', 1, NULL) LIMIT 1");
+        let answer = self.run(&sql).await?;
+        let (columns, rows) = answer.rows().map_err(|e| self.broken(e))?;
+        let row = rows.into_iter().next().map(<[_; 3]>::try_from);
+        let (Some(column), Some(Ok([_, value, binary]))) = (columns.first(), row) else {
+            return Err(self.broken("no row of a variable"));
+        };
+        Ok(read_back::parameter(column, value, binary.is_some()))
     }
 
     /// Runs the assignments of a client's SET, in its character set. A refusal is a part of the answer.

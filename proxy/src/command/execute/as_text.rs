@@ -10,6 +10,7 @@ use router::traits::is_word;
 use router::{Local, Plan, Refusal};
 use sql::ddl::Ddl;
 use sql::lexer::TokenKind;
+use sql::literal::quoted;
 use sql::splice::Splices;
 use sql::{LexMode, Lexed};
 use wire::column::column_type;
@@ -132,18 +133,6 @@ fn time(sent: &[u8]) -> String {
         "TIME'{sign}{hours:02}:{minutes:02}:{seconds:02}{}'",
         fraction(four(9))
     )
-}
-
-fn quoted(text: &[u8], mode: LexMode) -> Vec<u8> {
-    let mut out = vec![b'\''];
-    for b in text {
-        if *b == b'\'' || *b == b'\\' && !mode.no_backslash_escapes {
-            out.push(*b);
-        }
-        out.push(*b);
-    }
-    out.push(b'\'');
-    out
 }
 
 fn hex(bytes: &[u8]) -> Vec<u8> {

@@ -18,7 +18,8 @@ fn batch_of(statement: &RowStatement) -> Batch {
         statement.head.clone(),
         statement.tail.clone(),
         statement.width,
-    );
+    )
+    .with_one_row_as(statement.for_one_row.clone());
     match &statement.condition {
         Some(condition) if statement.assigned.is_empty() => batch.of_conditions(condition),
         Some(condition) => batch

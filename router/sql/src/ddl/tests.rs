@@ -45,10 +45,27 @@ fn create_table_with_a_comment() {
 #[test]
 fn other_creates() {
     assert!(table("create table a like b").like.is_some());
-    assert!(table("create table a as select 1").selects);
-    assert!(table("create table a (b int) select 1").selects);
+    assert!(table("create table a as select 1").query.is_some());
+    assert!(table("create table a (b int) select 1").query.is_some());
     assert!(table("create temporary table a (b int)").temporary);
-    assert!(!table("create table a (b int) with system versioning").selects);
+    for (text, query) in [
+        ("(b int) with system versioning", None),
+        (
+            "(b int) partition by list (b) (partition p values in (1))",
+            None,
+        ),
+        ("((select 1))", Some(3)),
+        ("(with w as (select 1) select * from w)", Some(3)),
+        ("with system as (select 1) select * from system", Some(3)),
+        ("as (values (1), ((select 2)))", Some(4)),
+        ("shard by hash (b) with other select 1 b", Some(11)),
+    ] {
+        assert_eq!(
+            table(&format!("create table a {text}")).query,
+            query,
+            "{text}"
+        );
+    }
     let Some(Ok(Ddl::CreateDatabase { shard, .. })) = p("create database d default shard s2")
     else {
         panic!()

@@ -103,6 +103,7 @@ impl RowByRow {
             width: self.assigned.len() + one.target.primary.len(),
             condition: Some(equals_key(one)),
             assigned: self.assigned.iter().map(|c| quote_name(c)).collect(),
+            for_one_row: None,
         }
     }
 }

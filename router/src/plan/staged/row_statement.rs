@@ -20,6 +20,8 @@ pub struct RowStatement {
     /// Quoted columns that get the first values, between `head` and the WHERE of the condition. If there are
     /// any, each row has a statement of its own.
     pub assigned: Vec<String>,
+    /// The whole statement for a single row, if that is another.
+    pub for_one_row: Option<String>,
 }
 
 impl RowStatement {
@@ -34,6 +36,7 @@ impl RowStatement {
             width: columns.len(),
             condition: None,
             assigned: Vec::new(),
+            for_one_row: None,
         }
     }
 
@@ -49,6 +52,8 @@ impl RowStatement {
     pub fn delete(one: &Changing, order: Option<&ChangeOrder>) -> Self {
         let (table, primary) = (&*one.table, &one.target.primary);
         let mut head = format!("DELETE FROM {} WHERE ", table.name.quoted());
+        // For `(a, b) IN ((?, ?))` MariaDB reads and locks the whole table.
+        let for_one_row = Some(format!("{head}{}", equals_key(one)));
         let (mut tail, mut condition) = (String::new(), None);
         if is_listed(table, primary) {
             head += &format!("({}) IN (", quote_names(primary));
@@ -66,6 +71,7 @@ impl RowStatement {
             width: primary.len(),
             condition,
             assigned: Vec::new(),
+            for_one_row,
         }
     }
 }

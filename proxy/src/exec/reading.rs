@@ -1,6 +1,5 @@
 //! A prepared statement is read as it was when it was prepared, whatever its session has set since.
 
-use crate::session::statements::ClientStatement;
 use crate::session::{Done, Session};
 use errors::PrepareError;
 use shard::Settings;
@@ -24,16 +23,16 @@ const COMBINED: [&str; 5] = ["ANSI", "DB2", "MAXDB", "MSSQL", "POSTGRESQL"];
 
 /// Runs an execution with the session's settings of now, except for those that the statement's text was read
 /// with.
-pub(in crate::command) async fn as_prepared(
+pub(crate) async fn as_prepared(
     s: &mut Session,
-    statement: &ClientStatement,
+    (text, then): (&[u8], &Rc<Settings>),
     run: impl AsyncFnOnce(&mut Session) -> Done,
 ) -> Done {
-    let (now, then) = (&s.client.settings.plain, &statement.settings);
+    let now = &s.client.settings.plain;
     if Rc::ptr_eq(now, then) {
         return run(s).await;
     }
-    if now.client_charset() != then.client_charset() && !statement.text.is_ascii() {
+    if now.client_charset() != then.client_charset() && !text.is_ascii() {
         return Err(PrepareError::NeedsPrepare.into());
     }
     if now.get("sql_mode") == then.get("sql_mode") {
@@ -45,7 +44,7 @@ pub(in crate::command) async fn as_prepared(
         set.unwrap_or(&default).to_string()
     };
     let (now, then) = (s.client.settings.all.clone(), mode(then));
-    let Some(mode) = read_as(&statement.text, &then, &mode(&now)) else {
+    let Some(mode) = read_as(text, &then, &mode(&now)) else {
         return run(s).await;
     };
     let mut settings = (*now).clone();

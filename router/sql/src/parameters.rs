@@ -1,0 +1,216 @@
+//! The values behind USING of EXECUTE, and a prepared text with them in the places of its `?`.
+
+use crate::cursor::Cursor;
+use crate::lexer::{Op, Token, TokenKind};
+use crate::literal::quoted;
+use crate::splice::Splices;
+use crate::{Flavor, LexMode};
+
+/// What stands behind USING.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Given<'t> {
+    /// A user variable as it is written, with its `@`.
+    Variable(&'t [u8]),
+    /// A number, a string or NULL as it is written.
+    Literal(&'t [u8]),
+}
+
+/// The value of a parameter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ParameterValue {
+    /// As a statement has it.
+    Literal(Vec<u8>),
+    /// The digits of a BIGINT UNSIGNED.
+    Unsigned(String),
+    /// A text in the client's character set.
+    Text(Vec<u8>),
+    /// A string without a character set.
+    Bytes(Vec<u8>),
+}
+
+/// Reads from where USING may stand to the end; `None` if there is more than variables and literals.
+pub fn given(mut c: Cursor<'_>) -> Option<Vec<Given<'_>>> {
+    let mut list = Vec::new();
+    let mut has_more = c.eat("USING");
+    while has_more {
+        let start = c.position();
+        let is_null = c.is_word("NULL");
+        let is_signed = c.eat_op(Op::Minus);
+        let kind = c.next()?.kind;
+        let written = c.text.get(start..c.end_of_last())?;
+        list.push(match kind {
+            TokenKind::Int | TokenKind::Decimal | TokenKind::Float => Given::Literal(written),
+            _ if is_signed => return None,
+            TokenKind::UserVar => Given::Variable(written),
+            _ if is_null || kind == TokenKind::Str => Given::Literal(written),
+            _ => return None,
+        });
+        has_more = c.eat_op(Op::Comma);
+    }
+    c.at_end().then_some(list)
+}
+
+/// The text with a value for each `?`, in their order; its columns keep their names. The error says where a
+/// parameter stands at which a literal would mean something else.
+pub fn with_values(
+    (text, tokens): (&[u8], &[Token]),
+    (mode, flavor): (LexMode, Flavor),
+    values: &[ParameterValue],
+) -> Result<Vec<u8>, &'static str> {
+    let start = Cursor::new(text, tokens, mode);
+    let mut splices = Splices::default();
+    let mut values = values.iter();
+    // For each open parenthesis, whether it holds a list of plain values.
+    let mut lists = Vec::new();
+    let mut closed_a_list = false;
+    for (at, token) in tokens.iter().enumerate() {
+        let before = start.at(at.saturating_sub(1));
+        match token.kind {
+            TokenKind::Op(Op::LParen) => {
+                let mut words = ["IN", "VALUES", "VALUE", "ROW"].iter();
+                let is_next_row = closed_a_list
+                    && before.is_op(Op::Comma)
+                    && lists.is_empty()
+                    && start.at(at.saturating_sub(2)).is_op(Op::RParen);
+                lists.push(is_next_row || words.any(|w| before.is_word(w)));
+            }
+            TokenKind::Op(Op::RParen) => closed_a_list = lists.pop() == Some(true),
+            TokenKind::Word if start.at(at).is_word("SELECT") => {
+                closed_a_list = false;
+                lists.last_mut().into_iter().for_each(|list| *list = false);
+            }
+            TokenKind::Param => {
+                let is_plain = is_plain_value(start.at(at), lists.last() == Some(&true));
+                // MariaDB reads a parameter as a literal. MySQL gives it the type of what is around it.
+                if !is_plain && !flavor.mariadb {
+                    return Err("in an expression, on MySQL servers");
+                }
+                if tokens.get(at + 1).is_some_and(|t| t.kind == TokenKind::Str) {
+                    return Err("in front of a string");
+                }
+                let value = values.next().ok_or("without a value")?;
+                let value = literal(value, is_plain, (mode, flavor));
+                splices.replace(token.range(), [b" ", &value[..], b" "].concat());
+            }
+            _ => {}
+        }
+    }
+    splices.keep_column_names(text, tokens);
+    Ok(splices.apply(text))
+}
+
+/// True if the `?` at the cursor is compared, stored or counts rows, and nothing is computed with it.
+fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
+    let back = |n: usize| c.at(c.index.saturating_sub(n));
+    let (before, after) = (back(1), c.peek_at(1).map(|t| t.kind));
+    let compares = [
+        Op::Eq,
+        Op::Lt,
+        Op::Gt,
+        Op::Le,
+        Op::Ge,
+        Op::Ne,
+        Op::NullSafeEq,
+    ];
+    let words = ["LIKE", "BETWEEN", "LIMIT", "OFFSET"];
+    let begins = compares.iter().any(|op| before.is_op(*op))
+        || words.iter().any(|w| before.is_word(w))
+        || before.is_word("AND") && back(3).is_word("BETWEEN")
+        || before.is_op(Op::Comma) && (is_in_list || back(3).is_word("LIMIT"))
+        || before.is_op(Op::LParen) && is_in_list;
+    let ends = match after {
+        None | Some(TokenKind::Op(Op::Comma | Op::RParen | Op::Semicolon)) => true,
+        Some(TokenKind::Word) => !["DIV", "MOD", "COLLATE"].iter().any(|w| c.is_word_at(1, w)),
+        Some(_) => false,
+    };
+    begins && ends
+}
+
+fn literal(value: &ParameterValue, is_plain: bool, (mode, flavor): (LexMode, Flavor)) -> Vec<u8> {
+    match value {
+        ParameterValue::Literal(written) => written.clone(),
+        // The planner can place digits.
+        ParameterValue::Unsigned(digits) if is_plain => digits.clone().into(),
+        ParameterValue::Unsigned(digits) => format!("CAST({digits} AS UNSIGNED)").into(),
+        ParameterValue::Bytes(bytes) if !flavor.mariadb => {
+            [b"_binary", &quoted(bytes, mode)[..]].concat()
+        }
+        // MariaDB takes bytes for a text of the connection.
+        ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes) => quoted(bytes, mode),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Lexed;
+
+    fn filled(text: &str, mariadb: bool, value: ParameterValue) -> Result<String, &'static str> {
+        let mode = LexMode::default();
+        let flavor = Flavor {
+            mariadb,
+            ..Flavor::default()
+        };
+        let lexed = Lexed::new(text.as_bytes(), mode, flavor).unwrap();
+        let values = vec![value; text.matches('?').count()];
+        let text = with_values((text.as_bytes(), &lexed.tokens), (mode, flavor), &values)?;
+        let words: Vec<_> = str::from_utf8(&text).unwrap().split_whitespace().collect();
+        Ok(words.join(" "))
+    }
+
+    #[test]
+    fn values_keep_their_meaning_and_columns_their_names() {
+        let unsigned = ParameterValue::Unsigned("7".into());
+        assert_eq!(
+            filled("SELECT ?-9 FROM t WHERE a=?", true, unsigned).unwrap(),
+            "SELECT CAST(7 AS UNSIGNED) -9 AS `?-9` FROM t WHERE a= 7"
+        );
+        let text = ParameterValue::Text(br"' OR \".to_vec());
+        assert_eq!(
+            filled("DO ?", true, text.clone()).unwrap(),
+            r"DO ''' OR \\'"
+        );
+        assert!(filled("SELECT ? 'name'", true, text).is_err());
+    }
+
+    #[test]
+    fn on_mysql_nothing_is_computed_with_a_value() {
+        let on_mysql = |text| filled(text, false, ParameterValue::Literal("1".into()));
+        for plain in [
+            "SELECT a FROM t WHERE a IN (?, ?) AND b BETWEEN ? AND ? OR c LIKE ? LIMIT ?, ?",
+            "INSERT INTO t VALUES (?, f(a), ?), (?, 1, ?) ON DUPLICATE KEY UPDATE v = ?",
+        ] {
+            assert!(on_mysql(plain).is_ok(), "{plain}");
+        }
+        for computed in [
+            "SELECT ? FROM t",
+            "SELECT a FROM t ORDER BY a, ?",
+            "SELECT a FROM t WHERE a = ? + 1",
+            "SELECT a FROM t WHERE a IN (SELECT b FROM u ORDER BY b, ?)",
+            "INSERT INTO t VALUES (f(?))",
+        ] {
+            assert!(on_mysql(computed).is_err(), "{computed}");
+        }
+    }
+
+    #[test]
+    fn variables_and_literals_are_given() {
+        let read = |text: &'static str| {
+            let mode = LexMode::default();
+            let lexed = Lexed::new(text.as_bytes(), mode, Flavor::default()).unwrap();
+            let c = Cursor::new(text.as_bytes(), &lexed.tokens, mode);
+            given(c).map(|list| list.len())
+        };
+        assert_eq!(read(";"), Some(0));
+        assert_eq!(read("USING @a, -1.5, 'x', null;"), Some(4));
+        for other in [
+            "USING",
+            "USING @a,",
+            "USING @a + 1",
+            "USING -@a",
+            "USING DEFAULT",
+        ] {
+            assert_eq!(read(other), None, "{other}");
+        }
+    }
+}

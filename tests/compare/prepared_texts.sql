@@ -1,0 +1,39 @@
+-- PREPARE and EXECUTE as statements, of texts that no single server can keep.
+CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT, name VARCHAR(20), raw VARBINARY(9)) COMMENT 'shard by hash(id)'
+PREPARE fill FROM 'INSERT INTO t VALUES (?, ?, ?, ?), (?, 0, NULL, NULL)'
+SET @id = 1, @v = -5, @name = 'it''s \\ é', @raw = x'ff275c00', @other = CAST(2 AS UNSIGNED)
+EXECUTE fill USING @id, @v, @name, @raw, @other
+SET @id = 3, @v = 2.5e0, @name = CONVERT('Ärger' USING latin1), @other = 4
+EXECUTE FILL USING @id, @v, @name, @never, @other;
+same code: EXECUTE fill USING @id
+same code: EXECUTE fill USING @id, @v, @name, @never, @other
+SELECT * FROM t ORDER BY id
+PREPARE page FROM 'SELECT id, name FROM t WHERE name = ? OR v BETWEEN ? AND ? ORDER BY id LIMIT ?, ?'
+SET @name = 'ARGER', @low = -5.5, @high = '0', @skip = 1, @take = 3
+EXECUTE page USING @name, @low, @high, @skip, @take
+DEALLOCATE PREPARE page
+same code: EXECUTE page USING @name, @low, @high, @skip, @take
+-- Mistakes are found when the text is prepared, and the name is free then.
+same code: PREPARE fill FROM 'SELECT nothing FROM t'
+same code: EXECUTE fill
+-- What scripts of migrations do to add a column unless it is there.
+SET @ddl = IF((SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = 't' AND column_name = 'w') = 0, 'ALTER TABLE t ADD w INT DEFAULT 7', 'DO 0')
+PREPARE step FROM @ddl
+EXECUTE step
+DROP PREPARE step
+SELECT * FROM t ORDER BY id
+-- It is a part of the transaction.
+PREPARE bump FROM 'UPDATE t SET v = v + 1 WHERE id > ?'
+BEGIN
+EXECUTE bump USING @skip
+ROLLBACK
+EXECUTE bump USING @take
+-- It is read as it was when it was prepared, and in the database of then.
+PREPARE sums FROM 'SELECT SUM(v), MAX("name") FROM t'
+SET @mode = @@sql_mode
+SET sql_mode = 'ANSI_QUOTES'
+EXECUTE sums
+SET sql_mode = @mode
+PREPARE setting FROM 'SET @copy = ?'
+EXECUTE setting USING @name
+SELECT CONCAT(@copy) = 'ARGER'
