@@ -64,8 +64,10 @@ area! {
 
     /// Rows are where the key says, in its old type.
     KeyColumn { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: {column} belongs to the sharding key, and where rows are depends on it; \
-         make another table and copy the rows";
+        "ALTER TABLE {table}: {column} belongs to the sharding key, and where rows are depends on it. \
+         MODIFY may keep its type or, without triggers, make an integer, CHAR, VARCHAR or VARBINARY \
+         wider, with the same collation, default and AUTO_INCREMENT; else make another table and copy \
+         the rows";
 
     /// What equals what decides where rows are.
     KeyCollation { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -137,6 +139,11 @@ area! {
     ReferenceDefault { function: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{function} in the definition of a reference table would give every shard another value; give \
          the value in the INSERT";
+
+    /// A sequence lives on the default shard of its database.
+    SequenceDefault = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "a sequence in the definition of a table with rows on several shards is not supported; use \
+         AUTO_INCREMENT, or read the next value first and give it in the INSERT";
 
     /// Views, routines, triggers and events run inside one server, and were made when the name meant
     /// something else there, or nothing. A column of that name in them counts too.

@@ -15,6 +15,7 @@ mod held;
 mod in_doubt;
 mod job;
 mod kept;
+mod key_columns;
 mod like;
 mod maintain;
 mod on_shard;

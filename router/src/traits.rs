@@ -251,6 +251,21 @@ pub fn variable_name(written: &str) -> &str {
     last.trim_matches('`')
 }
 
+/// True with NEXT VALUE FOR and the like.
+pub(crate) fn uses_sequences(text: &[u8], tokens: &[Token]) -> bool {
+    let is = |i: usize, words: [&str; 2]| {
+        let name = tokens.get(i).and_then(|t| sql::ident::name_of(text, *t));
+        name.is_some_and(|n| words.iter().any(|w| n.eq_ignore_ascii_case(w)))
+    };
+    let called = |i: usize| {
+        let call = tokens.get(i + 1).map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
+        call && (is(i, ["NEXTVAL", "LASTVAL"]) || is(i, ["SETVAL", "SETVAL"]))
+    };
+    let value_for =
+        |i| is(i, ["NEXT", "PREVIOUS"]) && is(i + 1, ["VALUE"; 2]) && is(i + 2, ["FOR"; 2]);
+    (0..tokens.len()).any(|i| called(i) || value_for(i))
+}
+
 /// True if a statement has `sequence.CURRVAL`, which is LASTVAL() under sql_mode ORACLE.
 pub(crate) fn has_currval(text: &[u8], tokens: &[Token]) -> bool {
     let is_it = |t: Token| name_of(text, t).is_some_and(|n| n.eq_ignore_ascii_case("CURRVAL"));

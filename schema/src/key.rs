@@ -2,8 +2,9 @@
 
 use catalog::SameName;
 use catalog::definition::{Column, TableDefinition};
-use catalog::{AutoIncrement, KeyColumn, KeyType, TextRule};
+use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
 use errors::RuleObstacle;
+use shard::verbs::rehearsal::ShownColumn;
 
 /// Most columns of a sharding key.
 const KEY_COLUMNS_MAX: usize = 8;
@@ -116,6 +117,31 @@ pub fn check_unique_keys(
         }
     }
     Ok(())
+}
+
+/// The type of a key column that was `old` and becomes `new`; `None` unless each value stays as it is, and a
+/// row gets the same value as before where a statement gives none: proxies place rows by the old definition
+/// until the last shard has the new one.
+pub fn redefined(key: &KeyColumn, old: &ShownColumn, new: &ShownColumn) -> Option<KeyType> {
+    let column = Column {
+        data_type: new.data_type.clone(),
+        collation: new.collation.clone(),
+        ..Column::default()
+    };
+    let kind = key_type(&column).ok().filter(|k| k.covers(&key.kind))?;
+    let is_filled_alike = old.default == new.default && old.extra == new.extra;
+    (is_filled_alike && (new.nullable || !old.nullable)).then_some(kind)
+}
+
+/// A sharding with those types of its key that have become wider in a table.
+pub fn widened(mut sharding: Sharding, table: &TableDefinition) -> Sharding {
+    for key in &mut sharding.key {
+        let now = table.column(&key.name).and_then(|c| key_type(c).ok());
+        if let Some(kind) = now.filter(|k| k.covers(&key.kind)) {
+            key.kind = kind;
+        }
+    }
+    sharding
 }
 
 fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {

@@ -17,7 +17,7 @@ mod named_locks;
 pub mod ping;
 mod queries;
 pub mod read_back;
-mod rehearsal;
+pub mod rehearsal;
 pub mod rows_found;
 pub mod savepoint;
 mod sequence;

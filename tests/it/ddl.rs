@@ -135,7 +135,7 @@ async fn alter_keeps_the_sharding_key_as_it_is() {
         .unwrap();
     for sql in [
         "ALTER TABLE t DROP COLUMN id",
-        "ALTER TABLE t MODIFY id BIGINT",
+        "ALTER TABLE t MODIFY id TINYINT",
         "ALTER TABLE t ADD UNIQUE (v)",
         "CREATE UNIQUE INDEX u ON t (v)",
     ] {

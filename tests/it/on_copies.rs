@@ -5,10 +5,10 @@ use crate::compare::{Seen, see};
 use crate::shardctl::{dba, fine};
 use crate::users::{add, databases, log_in};
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Params};
+use mysql_async::{Conn, OptsBuilder, Params};
 
 /// Each with a statement that takes two numbers, and the table that shows what it did.
-const CORPORA: [(&str, &str, &str); 7] = [
+const CORPORA: [(&str, &str, &str); 8] = [
     (
         "reading_views",
         include_str!("../compare/reading_views.sql"),
@@ -33,6 +33,11 @@ const CORPORA: [(&str, &str, &str); 7] = [
         "side_effects",
         include_str!("../compare/side_effects.sql"),
         "UPDATE t SET v = v + ? ORDER BY id LIMIT ?",
+    ),
+    (
+        "insert_ids",
+        include_str!("../compare/insert_ids.sql"),
+        "UPDATE t SET v = v + ? WHERE id < ?",
     ),
     (
         "prepared_texts",
@@ -113,6 +118,48 @@ fn is_about_rows(sql: &str) -> bool {
 async fn views_subqueries_and_triggers_agree() {
     let mut ours = connect(shared().port).await;
     corpora_agree(&mut ours, &mut connect(plain().shard_port).await, true).await;
+}
+
+#[tokio::test]
+async fn a_row_that_stays_as_it_was_is_not_taken_for_a_new_one() {
+    let (mut c, db) = database().await;
+    let tables = [
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, k INT UNIQUE, n INT) SHARD BY HASH (k)",
+        "INSERT INTO t (k) VALUES (1), (2), (3), (4)",
+    ];
+    run(&mut c, &tables).await;
+    let counts_found = OptsBuilder::from_opts(c.opts().clone()).client_found_rows(true);
+    let mut c = Conn::new(counts_found.db_name(Some(db))).await.unwrap();
+    for (old, new) in (1..=4).zip(11..) {
+        let upsert =
+            format!("INSERT INTO t (k) VALUES ({old}), ({new}) ON DUPLICATE KEY UPDATE n = n");
+        run(&mut c, &[&upsert]).await;
+        let found = c.query_first("SELECT k FROM t WHERE id = LAST_INSERT_ID()");
+        assert_eq!(found.await.unwrap(), Some(new));
+    }
+}
+
+#[tokio::test]
+async fn a_view_that_its_server_cannot_read_blocks_nothing() {
+    let (mut c, db) = database().await;
+    run(
+        &mut c,
+        &["CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)"],
+    )
+    .await;
+    error_of(
+        &mut c,
+        "CREATE VIEW v AS SELECT * FROM (SELECT '' FROM t) AS a",
+    )
+    .await;
+    run(
+        &mut c,
+        &[
+            "CREATE VIEW v AS SELECT * FROM t",
+            &format!("DROP DATABASE {db}"),
+        ],
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -46,6 +46,9 @@ fuzz_target!(|data: &[u8]| {
         assert!(r.start >= end && r.end >= r.start && r.end <= text.len(), "{r:?}");
         end = r.end;
     }
+    let _ = sql::parameters::given(sql::cursor::Cursor::new(text, &lexed.tokens, mode));
+    let values = vec![sql::parameters::ParameterValue::Text(b"'\\".to_vec()); lexed.tokens.len()];
+    let _ = sql::parameters::with_values((text, &lexed.tokens), (mode, flavor), &values);
     CATALOG.with(|catalog| {
         let (database, flavor) = (Some("corpus"), Flavor::default());
         let ctx = PlanContext { in_own: false, catalog, database, mode, flavor };

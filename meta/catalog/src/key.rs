@@ -96,6 +96,19 @@ fn is_longer(text: &str, chars: u32) -> bool {
 }
 
 impl KeyType {
+    /// True if it takes every value of `other` as it is, and places it alike.
+    pub fn covers(&self, other: &KeyType) -> bool {
+        let has_room = match (self, other) {
+            (KeyType::Integer { min, max }, KeyType::Integer { min: from, max: to }) => {
+                min <= from && to <= max
+            }
+            (KeyType::Text { chars: new, .. }, KeyType::Text { chars: old, .. })
+            | (KeyType::Bytes { len: new }, KeyType::Bytes { len: old }) => old <= new,
+            _ => self == other,
+        };
+        has_room && self.widest() == other.widest()
+    }
+
     /// From a whole number.
     pub fn from_int(&self, n: i128, usage: Use) -> Result<KeyValue, Unroutable> {
         match self {
@@ -176,13 +189,12 @@ impl KeyType {
                     return Err(Unroutable("the connection's character set is not UTF-8"));
                 }
                 let text = std::str::from_utf8(s).map_err(|_| NO_UTF8)?;
-                if usage == Use::Store && is_longer(text, *chars) {
+                // Spaces that count are not cut here: the column may be getting longer.
+                let is_cut = !rule.pad_space && text.chars().count() > *chars as usize;
+                if usage == Use::Store && (is_cut || is_longer(text, *chars)) {
                     return Err(TOO_LONG);
                 }
-                // Spaces that do not fit are cut when it is stored.
-                let end = text.char_indices().nth(*chars as usize).map(|(at, _)| at);
-                let kept = end.filter(|_| usage == Use::Store).unwrap_or(s.len());
-                let bytes = rule.canonical(&s[..kept]).map_err(Unroutable)?;
+                let bytes = rule.canonical(s).map_err(Unroutable)?;
                 Ok(KeyValue::Bytes(bytes))
             }
             KeyType::Bytes { len } => {

@@ -28,6 +28,7 @@ impl Change<'_> {
             actions,
             (run.text, &run.lexed.tokens),
         )?;
+        self.check_key_columns(&entry, actions, run).await?;
         let mut renamed = None;
         for action in actions {
             match action {

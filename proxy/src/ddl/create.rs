@@ -235,6 +235,7 @@ impl Change<'_> {
             };
             return Ok((vec![shard], Wanted::Like(Placement::Single(shard))));
         }
+        router::plan::ddl::check::check_sequences(run.text, &run.lexed.tokens)?;
         if rule.by == ShardBy::Reference {
             return Ok((all, Wanted::Like(Placement::Reference)));
         }
@@ -271,6 +272,9 @@ impl Change<'_> {
     ) -> Result<Table, Stop> {
         let info = self.info_of(name, shard).await?;
         let placement = match wanted {
+            Wanted::Like(Placement::Sharded(s)) if before.is_some() => {
+                Placement::Sharded(Box::new(key::widened(*s, &info)))
+            }
             Wanted::Like(p) => p,
             Wanted::Rule(rule) => {
                 let catalog = self.worker.catalog();

@@ -12,10 +12,12 @@ use router::names::{Common, named};
 use router::plan::ddl::text::NewTable;
 use router::traits::is_word;
 use router::{Plan, Refusal};
-use sql::Lexed;
+use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
 use sql::insert::InsertVerb;
-use sql::splice::Splices;
+use sql::splice::{Splices, excerpt};
+use sql::{LexMode, Lexed, TokenRange};
+use std::borrow::Cow;
 use wire::reply::OkPacket;
 
 /// The statement in parts.
@@ -111,10 +113,8 @@ pub(super) fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option
 }
 
 async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<'_>) -> Done {
-    let query = run.text.get(parts.query..).unwrap_or_default();
     let made = String::from_utf8_lossy(run.text);
-    let (definition, columns) =
-        definition::of_query(s, (run.catalog, &parts.name), query, &made).await?;
+    let (definition, columns) = definition_of(s, parts, &made, run).await?;
     let table = parts.name.quoted();
     let acquired = s.branches.acquire(&s.worker, &s.client, home, false);
     let branch = acquired.await?;
@@ -132,10 +132,7 @@ async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<
 }
 
 async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> Done {
-    let query = run.text.get(parts.query..).unwrap_or_default();
-    let temporary = temporary(t, run);
-    let defined = definition::of_query(s, (run.catalog, &parts.name), query, &temporary).await?;
-    let (definition, columns) = defined;
+    let (definition, columns) = definition_of(s, parts, &temporary(t, run), run).await?;
     let definition = with_rule(&definition, t, run);
     let text = NewTable::default().text(&parts.name.quoted(), &definition);
     create(s, &text, run).await?;
@@ -147,6 +144,22 @@ async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> 
     }
     drop_unfilled(s, t).await;
     filled
+}
+
+/// What the temporary table that `create` makes is like, and the columns of its query.
+async fn definition_of(
+    s: &mut Session,
+    parts: &Parts,
+    create: &str,
+    run: Run<'_>,
+) -> Result<(String, String), Stop> {
+    let query = without_parentheses(parts, run);
+    let written = String::from_utf8_lossy(run.text.get(parts.query..).unwrap_or_default());
+    let create = match create.strip_suffix(&*written) {
+        Some(head) => format!("{head} {}", String::from_utf8_lossy(&query)),
+        None => create.to_string(),
+    };
+    definition::of_query(s, (run.catalog, &parts.name), &query, &create).await
 }
 
 /// A definition with the statement's sharding rule behind it.
@@ -162,11 +175,27 @@ async fn fill(s: &mut Session, parts: &Parts, columns: &str, run: Run<'_>) -> Do
         .verb
         .text(&parts.name.quoted(), columns, "")
         .into_bytes();
-    insert.extend_from_slice(run.text.get(parts.query..).unwrap_or_default());
+    insert.extend_from_slice(&without_parentheses(parts, run));
     with_plan(s, &insert, run, async |s, run| {
         Box::pin(rows::run(s, run)).await
     })
     .await
+}
+
+/// The query, without parentheses around all of it if it begins with WITH: MariaDB takes them here alone.
+fn without_parentheses<'a>(parts: &Parts, run: Run<'a>) -> Cow<'a, [u8]> {
+    let tokens = &run.lexed.tokens;
+    let mut c = Cursor::new(run.text, tokens, LexMode::default());
+    c.index = tokens.partition_point(|t| (t.start as usize) < parts.query);
+    let open = c.index as u32;
+    match c.is_word_at(1, "WITH") && c.skip_group().is_some() && c.at_end() {
+        true => excerpt(
+            run.text,
+            tokens,
+            TokenRange::new(open + 1, c.index as u32 - 1),
+        ),
+        false => run.text.get(parts.query..).unwrap_or_default().into(),
+    }
 }
 
 /// As on one server, a table without its rows does not stay.

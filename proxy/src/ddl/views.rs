@@ -6,7 +6,7 @@ use crate::exec::Run;
 use crate::session::Stop;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
-use errors::{DdlError, NameError};
+use errors::{DdlError, ErrorClass, NameError};
 use meta_client::MetaError;
 use router::names::{Common, Named, named};
 use router::plan::ddl::steps;
@@ -21,6 +21,15 @@ struct Home {
     shards: Vec<ShardId>,
     /// `None` if one shard has all that it needs.
     rows: Option<ViewRows>,
+}
+
+/// True if a server has refused to show a view, or shows none: it makes some that it cannot read.
+fn is_answer(stop: &Stop) -> bool {
+    match stop {
+        Stop::Error(error) => error.class() == ErrorClass::Mistake,
+        Stop::Server(_) => true,
+        Stop::Gone => false,
+    }
 }
 
 impl Change<'_> {
@@ -62,7 +71,7 @@ impl Change<'_> {
         let definition = match self.info_of(&name, first).await {
             Ok(definition) => definition,
             // One that was not answered is asked again when the statement is repeated.
-            Err(e) if !matches!(e, Stop::Server(_)) => return Err(e),
+            Err(e) if !is_answer(&e) => return Err(e),
             Err(e) => return Err(self.take_view_back(&mut job, (name, old), (&drop, e)).await),
         };
         if rows.is_some() && definition.view.is_none() {

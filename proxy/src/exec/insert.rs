@@ -28,7 +28,11 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         return Box::pin(forward(s, staged, run)).await;
     }
     let generated = draw(s, insert, &ids).await?;
-    let route = insert.route(&cx, &ids, &generated)?;
+    let mut route = insert.route(&cx, &ids, &generated)?;
+    if run.plan.traits.sets_last_insert_id && insert.insert.on_duplicate.is_none() {
+        // To its shard the id is a given one, which does not win over LAST_INSERT_ID(expression).
+        route.insert_id = route.insert_id.or(generated.first().copied());
+    }
     let (mut parts, mut places) = (Vec::new(), Vec::new());
     for part in route.parts {
         parts.push((part.shard, request(s, run, part.sql)));
@@ -45,6 +49,12 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         }
         _ if run.plan.traits.writes_user_variables => {
             return Err(errors::WriteError::UserVariables.into());
+        }
+        // No shard says whether its rows were the last to give a value.
+        [_, _, ..]
+            if run.plan.traits.sets_last_insert_id && !route.replicated && generated.is_empty() =>
+        {
+            return Err(errors::ReadError::LastInsertId.into());
         }
         _ => {
             let write = Write {
@@ -146,7 +156,7 @@ fn insert_id(
     }
     let affected = said.affected?;
     let inserted = match insert.row_count() {
-        1 => first == Some(said.insert_id),
+        1 if insert.insert.on_duplicate.is_some() => first == Some(said.insert_id),
         _ => affected > 0,
     };
     let by_expression = || {

@@ -118,9 +118,15 @@ async fn on_copies(
         // It is the number of a row of the stand-in.
         ok.last_insert_id = 0;
     }
-    let set_by_expression = run.plan.traits.sets_last_insert_id && ok.last_insert_id != 0;
+    // New rows of a stand-in have ids of their own.
+    let insert_id = match route.staged.effect {
+        StagedEffect::Changed if run.plan.traits.sets_last_insert_id => {
+            scratch.conn()?.last_insert_id().await?
+        }
+        _ => None,
+    };
     let mut reported = Reported {
-        insert_id: set_by_expression.then_some(ok.last_insert_id),
+        insert_id,
         ok,
         diagnostics,
         bytes,

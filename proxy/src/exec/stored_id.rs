@@ -25,7 +25,9 @@ pub(super) async fn first(
     (ok, warnings): (&mut OkPacket, &mut Diagnostics),
 ) -> Option<u64> {
     let all_new = format!("Records: {}  Duplicates: 0 ", ok.affected_rows);
-    if ok.affected_rows == 0 || ok.info.starts_with(all_new.as_bytes()) {
+    // With CLIENT_FOUND_ROWS a row that stays as it was counts like a new one.
+    let are_all_new = !s.client.class.found_rows && ok.info.starts_with(all_new.as_bytes());
+    if ok.affected_rows == 0 || are_all_new {
         return drawn.first().copied().filter(|_| ok.affected_rows > 0);
     }
     look_up(s, table, shards, drawn).await.unwrap_or_else(|_| {

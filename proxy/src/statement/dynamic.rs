@@ -68,7 +68,7 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
     let planned = Planned::of(ctx, inner.as_bytes(), &lexed);
     s.client.authorize(run.catalog, &planned.privileges)?;
     let home = home_of(s, &planned, inner.as_bytes(), &lexed, run)?;
-    let name = name.ok_or_else(|| Refusal::syntax("PREPARE needs a name"))?;
+    let name = name.ok_or_else(|| Refusal::syntax("a prepared text needs a name"))?;
     let max = s.worker.shared.config.prepared_per_session_max;
     if s.client.statements.texts.len() >= max {
         return Err(PrepareError::TooManyPrepared { max }.into());

@@ -1,5 +1,5 @@
 //! Texts of PREPARE that no single connection can keep: those for several shards, for the proxy itself, and
-//! those with values of the session. The session keeps them, and each EXECUTE runs one as if it had been sent.
+//! those with values of the session. The session keeps them, and EXECUTE runs one as if it had been sent.
 
 use crate::exec::admission::CarryOut;
 use crate::exec::planned_text::PlannedText;

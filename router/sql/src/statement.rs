@@ -393,7 +393,7 @@ mod tests {
         assert_eq!(k("execute immediate @a"), Statement::ExecuteImmediate(None));
         assert_eq!(
             k("execute immediate 'select ?' using 1"),
-            Statement::ExecuteImmediate(None)
+            Statement::ExecuteImmediate(Some("select ?".into()))
         );
         assert!(matches!(
             k("create sharding rule for t hash(a)"),

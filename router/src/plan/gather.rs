@@ -372,7 +372,7 @@ impl Read<'_> {
             "it assigns user variables"
         } else if traits.named_locks {
             "it asks for a named lock"
-        } else if self.uses_sequences() {
+        } else if crate::traits::uses_sequences(self.text, self.tokens) {
             "it uses a sequence, of which every shard may have its own"
         } else if traits.into_file {
             "it writes a file"
@@ -472,21 +472,6 @@ impl Read<'_> {
             }
             put(tables, copied);
         }
-    }
-
-    /// NEXT VALUE FOR and the like.
-    fn uses_sequences(self) -> bool {
-        let is = |i: usize, words: [&str; 2]| {
-            let name = self.tokens.get(i).and_then(|t| name_of(self.text, *t));
-            name.is_some_and(|n| words.iter().any(|w| n.eq_ignore_ascii_case(w)))
-        };
-        let called = |i: usize| {
-            let call = self.tokens.get(i + 1).map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
-            call && (is(i, ["NEXTVAL", "LASTVAL"]) || is(i, ["SETVAL", "SETVAL"]))
-        };
-        let value_for =
-            |i| is(i, ["NEXT", "PREVIOUS"]) && is(i + 1, ["VALUE"; 2]) && is(i + 2, ["FOR"; 2]);
-        (0..self.tokens.len()).any(|i| called(i) || value_for(i))
     }
 
     fn names_system_schema(self) -> bool {

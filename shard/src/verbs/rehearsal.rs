@@ -1,14 +1,83 @@
 //! Whether the rows of a table would forbid a change of its structure, found out without changing it.
 
+use crate::Settings;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use catalog::SameName;
 use catalog::{Table, TableName};
 use sql::ident::{quote_name, quote_names, quote_qualified, quote_string};
+use std::rc::Rc;
 
 /// The copy's name until it takes the table's own, which it hides on its connection.
 const COPY: &str = "shardwright rehearsal";
 
+/// A column as SHOW FULL COLUMNS has it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShownColumn {
+    /// `bigint(20) unsigned`.
+    pub data_type: String,
+    /// Empty unless it is a text.
+    pub collation: String,
+    /// NULL may be stored.
+    pub nullable: bool,
+    /// `None` if there is none, or NULL.
+    pub default: Option<String>,
+    /// AUTO_INCREMENT, ON UPDATE, that it is generated or invisible.
+    pub extra: String,
+}
+
 impl ServerConn {
+    /// A column as it is, and as an action of ALTER TABLE would make it in a session with these settings and
+    /// this database. That is tried on a temporary table: the connection must end afterwards.
+    pub async fn redefined_column(
+        &mut self,
+        (table, column, may_count): (&Table, &str, bool),
+        action: &str,
+        (settings, database): (&Rc<Settings>, Option<&Rc<str>>),
+    ) -> Result<(ShownColumn, ShownColumn), ShardError> {
+        let name = &table.name;
+        let old = self.shown_column(&name.quoted(), column).await?;
+        let sql = format!(
+            "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} \
+             AND TABLE_NAME = {}",
+            quote_string(&name.database, false),
+            quote_string(&name.table, false)
+        );
+        let collation = self.rows_of(&sql).await?.into_iter().flatten().next();
+        let collation = collation.ok_or_else(|| self.broken("no collation of a table"))?;
+        // The action may name any of them, and AUTO_INCREMENT needs a key.
+        let columns = table.definition.columns.iter();
+        let mut parts = Vec::from_iter(columns.map(|c| format!("{} INT", quote_name(&c.name))));
+        parts.extend(may_count.then(|| format!("KEY ({})", quote_name(column))));
+        let (copy, parts) = (quote_qualified(&name.database, COPY), parts.join(", "));
+        self.run(&format!(
+            "CREATE TEMPORARY TABLE {copy} ({parts}) COLLATE {collation}"
+        ))
+        .await?;
+        self.use_session(settings, database).await?;
+        self.run(&format!("ALTER TABLE {copy} {action}")).await?;
+        self.use_session(&Rc::default(), database).await?;
+        Ok((old, self.shown_column(&copy, column).await?))
+    }
+
+    async fn shown_column(&mut self, table: &str, column: &str) -> Result<ShownColumn, ShardError> {
+        let answer = self.run(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
+        let (_, rows) = answer.rows().map_err(|e| self.broken(e))?;
+        let found = rows.iter().find_map(|row| {
+            let cell = |n: usize| Some(String::from_utf8_lossy(row.get(n)?.as_ref()?).into_owned());
+            cell(0).filter(|name| name.is_name(column))?;
+            Some(ShownColumn {
+                data_type: cell(1)?,
+                collation: cell(2).unwrap_or_default(),
+                nullable: cell(3)? == "YES",
+                default: cell(5),
+                // Of a temporary table MySQL has this word for nothing.
+                extra: cell(6).filter(|e| e != "NULL").unwrap_or_default(),
+            })
+        });
+        found.ok_or_else(|| self.broken("a table lacks a column that the catalog has"))
+    }
+
     /// True if a row has values in `columns` that no row of `parent` has in `referred`.
     pub async fn has_orphans(
         &mut self,

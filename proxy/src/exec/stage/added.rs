@@ -10,9 +10,10 @@ use crate::exec::write::{Duplicates, common_time};
 use crate::exec::{Run, new_ids, stored_id};
 use crate::session::{Session, Stop};
 use catalog::{Placement, SameName};
-use errors::InsertError;
+use errors::{InsertError, ReadError};
 use router::args::ParamRef;
 use router::plan::staged::{Added, Changing, ROW, RowStatement};
+use router::traits::Traits;
 use shard::StreamEnd;
 use sql::TokenRange;
 use sql::insert::InsertVerb;
@@ -45,6 +46,7 @@ pub(super) async fn write(
     let given = ids.as_ref().and_then(|ids| ids.given.clone());
     let drawn = given.as_ref().map_or(&[][..], |ids| ids.as_slice());
     let tail = tail(added, run);
+    let of_tail = traits_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
     let mut events = one.table.definition.triggers.iter().map(|t| &t.event);
     let has_triggers = events.any(|e| e.ends_with("INSERT") || added.replace);
     let clock = common_time(s);
@@ -62,11 +64,9 @@ pub(super) async fn write(
     let options = Options {
         counted,
         is_split: one.table.sharding().is_some(),
-        duplicates: match added.ignore {
-            true => Duplicates::Ignored,
-            false => Duplicates::Changed,
-        },
+        duplicates: duplicates(added),
         clock: clock.filter(|_| counted.is_some() || has_triggers),
+        insert_id: (of_tail.last_insert_id || has_triggers).then_some(client.last.insert_id),
         behind: run
             .bound
             .filter(|_| !tail.is_empty())
@@ -74,35 +74,93 @@ pub(super) async fn write(
     };
     let insert = RowStatement::insert(one, InsertVerb::of(added.replace, added.ignore), tail);
     let mut writer = Writer::new(sources, vec![insert], options);
+    let mut by_expression = None;
     let work = async {
-        let done = rows(scratch, one, run, &mut ids, &mut writer).await;
-        let done = match done {
-            Ok(()) => writer.flush().await,
-            Err(stop) => Err(stop),
+        let written = async {
+            rows(scratch, one, run, &mut ids, &mut writer).await?;
+            writer.flush().await?;
+            by_expression = set_by_tail(&mut writer, of_tail, drawn).await?;
+            Ok(())
         };
+        let done = written.await;
         writer.end(done).await
     };
     let done = steps.wait((worker, &s.io, client), thread, work).await;
     let sums = s.branches.after_steps(client, done).await?;
+    let last_id = sums.last().map_or(0, |sum| sum.last_id);
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
     let is_load = run.plan.traits.loads;
     for sum in sums {
         report(reported, sum, ids.as_ref(), (counts_itself, is_load));
     }
-    let is_whole =
-        is_load && reported.ok.affected_rows == drawn.len() as u64 && reported.ok.warnings == 0;
-    if (added.ignore || added.on_duplicate.is_some()) && !drawn.is_empty() && !is_whole {
-        let sharding = one.table.sharding();
-        let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
-        let said = (&mut reported.ok, &mut reported.diagnostics);
-        reported.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
-        reported.ok.last_insert_id = reported.insert_id.filter(|_| !is_load).unwrap_or(0);
+    report_id(s, (one, added, run), drawn, reported).await?;
+    if reported.insert_id.is_none() && added.on_duplicate.is_some() {
+        // Without a new row a server says the id of the last row, or what an expression made of it.
+        (reported.insert_id, reported.ok.last_insert_id) = (by_expression, last_id);
     }
     let ids = added.returning.map_or(&[][..], |_| drawn);
     if let Some(put_ids) = one.put_ids(ids, s.client.settings.zero_is_value) {
         scratch.conn()?.run(&put_ids).await?;
     }
     Ok(())
+}
+
+fn duplicates(added: &Added) -> Duplicates {
+    match added.ignore {
+        true => Duplicates::Ignored,
+        false => Duplicates::Changed,
+    }
+}
+
+/// What LAST_INSERT_ID(expression) in ON DUPLICATE KEY UPDATE has left. Of several shards that of the last
+/// row counts only where ids are drawn: unless a row is new, the last one is a duplicate then.
+async fn set_by_tail(
+    writer: &mut Writer<'_>,
+    of_tail: Traits,
+    drawn: &[u64],
+) -> Result<Option<u64>, Stop> {
+    match of_tail.sets_last_insert_id {
+        false => Ok(None),
+        true if writer.has_one_order() || !drawn.is_empty() => writer.last_insert_id().await,
+        true => Err(ReadError::LastInsertId.into()),
+    }
+}
+
+fn traits_of(range: TokenRange, run: Run<'_>) -> Traits {
+    let tokens = run
+        .lexed
+        .tokens
+        .get(range.start as usize..range.end as usize);
+    Traits::of(run.text, tokens.unwrap_or_default())
+}
+
+/// Finds the first of the drawn ids that a row has kept.
+async fn report_id(
+    s: &mut Session,
+    (one, added, run): (&Changing, &Added, Run<'_>),
+    drawn: &[u64],
+    reported: &mut Reported,
+) -> Result<(), Stop> {
+    let is_load = run.plan.traits.loads;
+    let is_whole =
+        is_load && reported.ok.affected_rows == drawn.len() as u64 && reported.ok.warnings == 0;
+    if (added.ignore || added.on_duplicate.is_some()) && !drawn.is_empty() && !is_whole {
+        let counted = counted(run.catalog, &one.table);
+        let sharding = one.table.sharding();
+        let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
+        let said = (&mut reported.ok, &mut reported.diagnostics);
+        reported.insert_id = stored_id::first(s, (&one.table, shards), drawn, said).await;
+        reported.ok.last_insert_id = reported.insert_id.filter(|_| !is_load).unwrap_or(0);
+    }
+    let rows_end = added
+        .on_duplicate
+        .map_or(run.lexed.tokens.len() as u32, |tail| tail.start);
+    let is_set_by_rows = || traits_of(TokenRange::new(0, rows_end), run).sets_last_insert_id;
+    // The ids of the stand-in have taken the place of that value.
+    match run.plan.traits.sets_last_insert_id && reported.insert_id.is_none() && is_set_by_rows() {
+        true => Err(ReadError::LastInsertId.into()),
+        false => Ok(()),
+    }
 }
 
 /// Refuses rows that would not arrive as they are, written as times in the session's zone.

@@ -43,6 +43,8 @@ pub(super) struct Sum {
     pub info: Vec<u8>,
     /// The first id that a shard gave.
     pub insert_id: u64,
+    /// The id that the shard of the last row said last.
+    pub last_id: u64,
     pub diagnostics: Diagnostics,
 }
 
@@ -51,6 +53,8 @@ struct Lane {
     batches: Vec<Batch>,
     /// The error of its last batch, which the other shards get too before it counts.
     failed: Option<Stop>,
+    /// What its connection is still to have as LAST_INSERT_ID().
+    insert_id: Option<u64>,
 }
 
 /// How rows are written.
@@ -63,6 +67,8 @@ pub(super) struct Options<'s> {
     pub duplicates: Duplicates,
     /// NOW() of all shards.
     pub clock: Option<String>,
+    /// LAST_INSERT_ID() of the session, if the statements use it.
+    pub insert_id: Option<u64>,
     /// The statement whose parameters stand behind the rows, and the first of them.
     pub behind: Option<(&'s Bound<'s>, u16)>,
 }
@@ -74,6 +80,7 @@ impl Default for Options<'_> {
             is_split: false,
             duplicates: Duplicates::Changed,
             clock: None,
+            insert_id: None,
             behind: None,
         }
     }
@@ -88,6 +95,8 @@ pub(super) struct Writer<'s> {
     options: Options<'s>,
     /// Sent so far.
     rows: u64,
+    /// The shard of the last row, among those that count.
+    last: Option<ShardId>,
 }
 
 impl<'s> Writer<'s> {
@@ -105,6 +114,7 @@ impl<'s> Writer<'s> {
             sums,
             options,
             rows: 0,
+            last: None,
         }
     }
 
@@ -138,10 +148,14 @@ impl<'s> Writer<'s> {
                     shard,
                     batches,
                     failed: None,
+                    insert_id: self.options.insert_id,
                 });
                 self.lanes.len() - 1
             }
         };
+        if self.counts(shard) {
+            self.last = Some(shard);
+        }
         let batch = &mut self.lanes[at].batches[kind];
         put(batch);
         if let Some(why) = batch.inexact() {
@@ -174,6 +188,9 @@ impl<'s> Writer<'s> {
         let conn = self.sources.conn(lane.shard).await?;
         if let Some(clock) = &self.options.clock {
             conn.plan_clock(clock);
+        }
+        if let Some(id) = lane.insert_id.take() {
+            conn.plan_last_insert_id(id);
         }
         batch.send(conn).await?;
         // Triggers that could change a session are refused where rows come from copies.
@@ -214,6 +231,9 @@ impl<'s> Writer<'s> {
                 continue;
             };
             sum.add(&ok, self.options.duplicates);
+            if self.last == Some(shard) {
+                sum.last_id = ok.last_insert_id;
+            }
             if ok.warnings > 0 {
                 let mut said = diagnostics::fetch(conn).await?;
                 if let Some(name) = named {
@@ -236,6 +256,19 @@ impl<'s> Writer<'s> {
             self.settle(at).await?;
         }
         Ok(())
+    }
+
+    /// True if rows went to one shard alone, or the same to all.
+    pub(super) fn has_one_order(&self) -> bool {
+        !self.options.is_split || self.lanes.len() < 2
+    }
+
+    /// LAST_INSERT_ID() as the last row has left it, once all are written.
+    pub(super) async fn last_insert_id(&mut self) -> Result<Option<u64>, Stop> {
+        match self.last {
+            Some(shard) => Ok(self.sources.server_conn(shard)?.last_insert_id().await?),
+            None => Ok(None),
+        }
     }
 
     /// What each kind of statement came to. Whatever happened, no answer may be left on a connection that the

@@ -1,6 +1,7 @@
 //! ALTER: the actions that touch keys, names or other tables.
 
 use super::Ddl;
+use crate::TokenRange;
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
 use crate::lexer::{Op, TokenKind};
@@ -39,6 +40,17 @@ pub enum ReferenceAction {
 pub enum AlterAction {
     /// DROP, MODIFY, CHANGE, ALTER or RENAME of a column.
     Column(String),
+    /// Beside [`Self::Column`]: MODIFY, or a CHANGE that keeps the name.
+    Redefined {
+        /// Its name.
+        column: String,
+        /// The whole action.
+        tokens: TokenRange,
+    },
+    /// CONVERT TO CHARACTER SET.
+    Converted,
+    /// The table's character set or collation, which columns get that are defined without one.
+    DefaultCollation,
     /// A UNIQUE or PRIMARY key that has these columns whole (empty if they could not be read).
     UniqueKey(Vec<String>),
     /// ADD of an AUTO_INCREMENT column, which numbers the rows that are there.
@@ -133,6 +145,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         .collect();
     out.extend(unique_keys(c, end).into_iter().map(AlterAction::UniqueKey));
     out.extend(new_ids(c, end).or_else(|| ids(c, end)));
+    out.extend(redefined(c, end).or_else(|| collation(c, end)));
     if c.eat_one(&["DROP", "MODIFY", "CHANGE", "ALTER"]).is_some() {
         let key = [
             "INDEX",
@@ -171,6 +184,28 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         out.push(AlterAction::Other);
     }
     out
+}
+
+fn redefined(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    let tokens = TokenRange::new(c.index as u32, end as u32);
+    let verb = c.eat_one(&["MODIFY", "CHANGE"])?;
+    c.eat("COLUMN");
+    c.eat_all(&["IF", "EXISTS"]);
+    let column = column_name(&mut c)?;
+    let keeps_name = verb == "MODIFY" || column_name(&mut c)?.eq_ignore_ascii_case(&column);
+    keeps_name.then_some(AlterAction::Redefined { column, tokens })
+}
+
+fn collation(c: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    if c.is_word("CONVERT") && c.is_word_at(1, "TO") {
+        return Some(AlterAction::Converted);
+    }
+    let has = |word: &&str| (c.index..end).any(|i| c.at(i).is_word(word));
+    let of_column = ["ADD", "MODIFY", "CHANGE", "ALTER"]
+        .iter()
+        .any(|w| c.is_word(w));
+    let is_option = !of_column && ["CHARSET", "CHARACTER", "CHAR", "COLLATE"].iter().any(has);
+    is_option.then_some(AlterAction::DefaultCollation)
 }
 
 fn is_rule_comment(mut c: Cursor<'_>) -> bool {

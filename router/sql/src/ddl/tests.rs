@@ -58,7 +58,7 @@ fn other_creates() {
         ("(with w as (select 1) select * from w)", Some(3)),
         ("with system as (select 1) select * from system", Some(3)),
         ("as (values (1), ((select 2)))", Some(4)),
-        ("shard by hash (b) with other select 1 b", Some(11)),
+        ("(b int) comment 'with' ignore (select 1 b)", Some(10)),
     ] {
         assert_eq!(
             table(&format!("create table a {text}")).query,
@@ -122,6 +122,10 @@ fn alter_names_what_it_touches() {
         actions("alter table t drop column a, modify b int, add c int"),
         [
             AlterAction::Column("a".into()),
+            AlterAction::Redefined {
+                column: "b".into(),
+                tokens: crate::TokenRange::new(7, 10)
+            },
             AlterAction::Column("b".into()),
             AlterAction::Other
         ]

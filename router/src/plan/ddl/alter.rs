@@ -1,6 +1,6 @@
 //! Which changes of a table its placement allows.
 
-use super::check::check_definition;
+use super::check::{check_definition, check_sequences};
 use super::steps::shards_of;
 use crate::Refusal;
 use crate::traits::is_word;
@@ -18,6 +18,9 @@ pub fn check_alter(
     (text, tokens): (&[u8], &[Token]),
 ) -> Result<(), Refusal> {
     check_definition(text, tokens, table.placement == Placement::Reference)?;
+    if shards_of(catalog, table).len() > 1 {
+        check_sequences(text, tokens)?;
+    }
     let has = |word: &[u8]| tokens.iter().any(|t| is_word(text, *t, word));
     let (name, is_sharded) = (|| table.name.to_string(), table.sharding().is_some());
     let renames = actions
@@ -51,11 +54,22 @@ pub fn check_alter(
         return Err(refused.into());
     }
     let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
-    let has_text_key = key.any(|k| matches!(k.kind, KeyType::Text { .. }));
-    match has_text_key && (has(b"CONVERT") || has(b"COLLATE") || has(b"CHARSET")) {
+    let is_converted = |column: &str| {
+        actions.contains(&AlterAction::Converted)
+            || actions.contains(&AlterAction::DefaultCollation) && is_redefined(column, actions)
+    };
+    match key.any(|k| matches!(k.kind, KeyType::Text { .. }) && is_converted(&k.name)) {
         true => Err(DdlError::KeyCollation { table: name() }.into()),
         false => Ok(()),
     }
+}
+
+/// True if one action names the column, and gives it a new definition under its name. A server has to say
+/// what that makes of it.
+fn is_redefined(name: &str, actions: &[AlterAction]) -> bool {
+    let names = |a: &&AlterAction| matches!(a, AlterAction::Column(c) if c.is_name(name));
+    let redefines = |a: &AlterAction| matches!(a, AlterAction::Redefined { column, .. } if column.is_name(name));
+    actions.iter().filter(names).count() == 1 && actions.iter().any(redefines)
 }
 
 /// No trigger of a sharded table counts on where a table's rows are, but for those of tables that go too.
@@ -91,8 +105,8 @@ pub fn check_unique(table: &Table, columns: &[String]) -> Result<(), Refusal> {
     }
 }
 
-/// A column of the sharding key stays as it is; one whose values are unique because the proxies give them
-/// stays one of ids, and one that triggers use does not become one.
+/// A column of the sharding key stays, with its name; one whose values are unique because the proxies give
+/// them stays one of ids, and one that triggers use does not become one.
 fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<(), Refusal> {
     let Some(sharding) = table.sharding() else {
         return Ok(());
@@ -104,7 +118,7 @@ fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<
     let stays = as_ids.is_some_and(|name| name.is_name(column));
     let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
     let used = table.definition.triggers.iter().find(|t| t.uses_id(column));
-    let is_key = sharding.key_index(column).is_some();
+    let is_key = sharding.key_index(column).is_some() && !is_redefined(column, actions);
     let (table, column) = (table.name.to_string(), column.to_string());
     let refused = match used {
         _ if is_id && !stays => DdlError::IdColumn { table, column },

@@ -64,6 +64,14 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
     Ok(())
 }
 
+/// The definition of a table on several shards: a sequence is on one of them.
+pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
+    match crate::traits::uses_sequences(text, tokens) {
+        true => Err(DdlError::SequenceDefault.into()),
+        false => Ok(()),
+    }
+}
+
 /// A routine whose statements are texts could name tables that nobody sees here, and one that changes
 /// structure would change one shard.
 pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
