@@ -40,7 +40,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} branches of aborted transactions cannot be undone"
-          description: "Others have changed their rows since. `shardctl txn list` names the rows, `shardctl txn resolve` decides."
+          description: "Something is in the way of their undo. `shardctl txn list` says what, `shardctl txn resolve` decides."
       - alert: ShardwrightManyErrors
         expr: |
           sum by (instance) (rate(shardwright_statement_errors_total[5m]))

@@ -7,6 +7,7 @@ mod cascades;
 mod foreign_keys;
 mod guard;
 mod handlers;
+mod inexact;
 mod settings;
 mod statements;
 

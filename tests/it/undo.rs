@@ -1,5 +1,7 @@
 //! Undoing what a shard has committed of a transaction, on real servers.
 
+mod checks;
+mod ignored;
 mod interrupted;
 mod scenarios;
 pub mod twins;

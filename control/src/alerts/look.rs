@@ -136,8 +136,8 @@ fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<Trouble
     let blocked = counters.proxies.iter().map(|p| p.blocked).max();
     if let Some(blocked) = blocked.filter(|n| *n > 0) {
         let text = format!(
-            "{blocked} of their branches cannot be undone, as others have changed their rows since, and \
-             stay partially committed: `shardctl txn list` names the rows, `shardctl txn resolve` decides"
+            "{blocked} of their branches cannot be undone, and stay partially committed: \
+             `shardctl txn list` says what is in the way, `shardctl txn resolve` decides"
         );
         out.push(trouble("TransactionsBlocked", "transactions", true, text));
     }

@@ -170,7 +170,7 @@ impl<'a> Twins<'a> {
         twins
     }
 
-    async fn keep_images(&mut self) {
+    pub async fn keep_images(&mut self) {
         let database = format!("{}_kept", self.name);
         let mut conn = self.account.manager().await;
         let infos = schema::read::database(&mut conn, &database).await.unwrap();

@@ -5,6 +5,7 @@
 use super::name::{self, DEFINER, UNDOING};
 use super::obstacle::NotUndoable;
 use super::table::UndoTable;
+use super::unchecked::NOT_STRICT;
 use catalog::TableName;
 use catalog::definition::{Column, OfRow, Trigger};
 use sql::ident::{quote_name, quote_qualified};
@@ -27,7 +28,7 @@ pub(super) struct Assigned {
     event: &'static str,
     /// The one of them that runs first.
     first: String,
-    columns: Vec<String>,
+    columns: Vec<Column>,
 }
 
 impl Assigned {
@@ -52,11 +53,7 @@ impl Assigned {
                 let mut set = all().flat_map(|(_, of_row)| &of_row.sets);
                 c.generated.is_none() && set.any(|name| name.eq_ignore_ascii_case(&c.name))
             };
-            let columns: Vec<String> = columns
-                .iter()
-                .filter(is_set)
-                .map(|c| c.name.clone())
-                .collect();
+            let columns: Vec<Column> = columns.iter().filter(is_set).cloned().collect();
             let first = first.name.clone();
             (!columns.is_empty()).then_some(Assigned {
                 event,
@@ -69,22 +66,23 @@ impl Assigned {
 
     /// All that the triggers around them depend on, as text.
     pub(super) fn shape(&self) -> String {
-        format!(", {} {} {}", self.event, self.first, self.columns.join(" "))
+        let names: Vec<&str> = self.columns.iter().map(|c| c.name.as_str()).collect();
+        format!(", {} {} {}", self.event, self.first, names.join(" "))
     }
 
     /// Names of the two triggers around them, and the statements that make these.
     pub(super) fn triggers(&self, table: &TableName) -> [(String, String); 2] {
-        let make = |kind: &str, place: &str, assign: fn(&str, &str) -> String| {
+        let make = |kind: &str, place: &str, assign: fn(&str, &Column) -> String| {
             let columns = self.columns.iter().enumerate();
-            let all = columns.map(|(i, c)| assign(&format!("{UNDOING}_{i}"), &quote_name(c)));
+            let all = columns.map(|(i, c)| assign(&format!("{UNDOING}_{i}"), c));
             let name = name::trigger(table, kind);
             let sql = format!(
                 "CREATE DEFINER={DEFINER} TRIGGER {} {} ON {} FOR EACH ROW {place} \
-                 IF {UNDOING} IS NOT NULL THEN SET {}; END IF",
+                 IF {UNDOING} IS NOT NULL THEN {}END IF",
                 quote_qualified(&table.database, &name),
                 self.event,
                 quote_qualified(&table.database, &table.table),
-                all.collect::<Vec<_>>().join(", ")
+                all.collect::<String>()
             );
             (name, sql)
         };
@@ -93,11 +91,30 @@ impl Assigned {
             quote_name(&self.first),
         );
         [
-            make(AROUND[at], &format!("PRECEDES {in_front}"), |saved, c| {
-                format!("{saved} = NEW.{c}")
-            }),
-            make(AROUND[at + 1], "", |saved, c| format!("NEW.{c} = {saved}")),
+            make(AROUND[at], &format!("PRECEDES {in_front}"), save),
+            make(AROUND[at + 1], "", restore),
         ]
+    }
+}
+
+/// An ENUM is saved by its number, which is 0 for a value that was none of the list. A strict trigger cannot
+/// assign that, so the table's own get the first of the list instead.
+fn save(saved: &str, column: &Column) -> String {
+    let new = format!("NEW.{}", quote_name(&column.name));
+    match column.base_type() {
+        "enum" => format!(
+            "SET {saved} = CAST({new} AS UNSIGNED); IF {saved} = 0 THEN SET {new} = 1; END IF; "
+        ),
+        _ => format!("SET {saved} = {new}; "),
+    }
+}
+
+/// A server takes the sql_mode back when the trigger ends.
+fn restore(saved: &str, column: &Column) -> String {
+    let assign = format!("SET NEW.{} = {saved}; ", quote_name(&column.name));
+    match column.base_type() {
+        "enum" => format!("IF {saved} = 0 THEN SET sql_mode = {NOT_STRICT}; END IF; {assign}"),
+        _ => assign,
     }
 }
 

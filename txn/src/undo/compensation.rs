@@ -4,24 +4,32 @@
 //! undone, and ends by deleting it: so it happens once, however often it is begun and whoever dies
 //! meanwhile. Changes are taken back latest first. A row that somebody else has changed since is not
 //! overwritten: the columns that the transaction did not touch stay as they are, amounts are subtracted,
-//! and where neither helps nothing at all is changed.
+//! and where neither helps nothing at all is changed. What a check refuses is tried without it
+//! ([`super::unchecked`]).
 
 use super::entry::{Change, Entry, Fate, Restore, Standing};
 use super::marks::NO_SUCH_TABLE;
 use super::name::PROVISIONAL;
 use super::statements::{list, lock_branch, span};
 use super::table::{UndoTable, forget, literal};
+use super::unchecked::{OF_KEYS, OF_VALUES, Reversal};
 use catalog::TableName;
+use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 /// Changes that are read at once.
 const CHANGES_MAX: usize = 1_000;
 
-/// Refusals that repeat for as long as others' rows are as they are: duplicate keys, foreign keys, checks,
-/// numbers out of range, and values that a trigger of the table cannot compute or store.
-const OF_ROWS: [u16; 15] = [
-    1048, 1062, 1216, 1217, 1264, 1292, 1365, 1366, 1406, 1451, 1452, 1586, 1690, 3819, 4025,
+/// Refusals of a row that no setting lifts: duplicate keys, and what a trigger of the table cannot compute.
+const OF_ROWS: [u16; 4] = [1048, 1062, 1586, 1690];
+
+/// Refusals that pass by themselves, or with the server's trouble: locks, KILL and limits of time, a server
+/// that stops or is read-only, no room on the disk or in memory.
+const PASSING: [u16; 21] = [
+    1020, 1205, 1213, 1412, 3572, 1317, 1927, 1969, 1047, 1053, 1290, 1836, 3, 1021, 1026, 1030,
+    1114, 1037, 1038, 1041, 1206,
 ];
 
 /// What a server said.
@@ -65,7 +73,7 @@ pub enum Undone {
     },
     /// There was nothing to undo: the branch never committed, or is undone, or stays.
     Settled,
-    /// Somebody else's change is in the way, and nothing was changed.
+    /// Somebody else's change, or a check of the table, is in the way, and nothing was changed.
     Blocked {
         /// Where.
         table: TableName,
@@ -76,6 +84,18 @@ pub enum Undone {
     },
     /// It did not work out this time, and nothing was changed.
     Again(String),
+    /// An error that is not known to pass, and nothing was changed.
+    Failed(String),
+}
+
+impl Undone {
+    /// How an attempt ends at an error that is about no row.
+    pub(super) fn refused(code: u16, message: String) -> Undone {
+        match PASSING.contains(&code) {
+            true => Undone::Again(message),
+            false => Undone::Failed(format!("the undo fails with error {code}: {message}")),
+        }
+    }
 }
 
 impl Display for Undone {
@@ -84,7 +104,7 @@ impl Display for Undone {
             Undone::Complete { changes, .. } => write!(f, "{changes} changes are undone"),
             Undone::Settled => f.write_str("there is nothing to undo"),
             Undone::Blocked { table, key, cause } => write!(f, "row {key} of {table}: {cause}"),
-            Undone::Again(why) => f.write_str(why),
+            Undone::Again(why) | Undone::Failed(why) => f.write_str(why),
         }
     }
 }
@@ -95,10 +115,13 @@ enum At {
     Branch,
     List,
     Inspect,
-    /// This many changes are being taken back, the last of them by amount.
-    Apply(usize, bool),
-    /// So many inserted rows are to be deleted, if nobody else's refer to them.
-    Referred(usize),
+    Apply(Reversal),
+    /// Inserted rows are to be deleted, and no others with them.
+    Referred(Reversal),
+    /// A check has refused an update in these words. It is left out if the row gets what it had before.
+    AsLeft(Reversal, String),
+    /// The foreign keys of this table are checked.
+    Orphans(usize),
     Mark,
     /// The images of this table go, then its marks.
     Forget(usize),
@@ -115,7 +138,7 @@ enum At {
 pub enum Others {
     /// They stay, and nothing is undone.
     Stay,
-    /// They are overwritten: a person has decided so.
+    /// They are overwritten, and no foreign key or CHECK stops the undo: a person has decided so.
     GiveWay,
 }
 
@@ -132,6 +155,8 @@ pub struct Compensation {
     below: Option<u64>,
     /// How many changes are tried at once: fewer after rows that depend on each other.
     window: usize,
+    /// By table, where changes were taken back without foreign keys: these are checked at the end.
+    unchecked: BTreeMap<usize, RangeInclusive<u64>>,
     changes: u64,
     amounts: u64,
 }
@@ -152,6 +177,7 @@ impl Compensation {
             due: Vec::new(),
             below: None,
             window: CHANGES_MAX,
+            unchecked: BTreeMap::new(),
             changes: 0,
             amounts: 0,
         };
@@ -167,7 +193,7 @@ impl Compensation {
             (At::Unmark(i), UndoAnswer::Refused { code, .. }) if code == NO_SUCH_TABLE => {
                 self.forget(i + 1)
             }
-            (at, UndoAnswer::Refused { code, message }) => self.refused(&at, code, message),
+            (at, UndoAnswer::Refused { code, message }) => self.refused(at, code, message),
             (At::Begin, UndoAnswer::Done) => self.run(At::Branch, lock_branch(&self.gid)),
             (At::Branch, UndoAnswer::Rows(rows)) => match rows.is_empty() {
                 true => self.give_up(Undone::Settled),
@@ -175,15 +201,18 @@ impl Compensation {
             },
             (At::List, UndoAnswer::Rows(rows)) => self.listed(&rows),
             (At::Inspect, UndoAnswer::Rows(rows)) => self.inspected(&rows),
-            (At::Referred(count), UndoAnswer::Rows(rows)) => match (rows.is_empty(), self.due[0]) {
-                (true, _) => self.delete(count),
-                (false, first) => {
-                    let why = "somebody else has added rows that refer to it since";
-                    self.blocked(first, why.to_string())
-                }
+            (At::Referred(mut reversal), UndoAnswer::Rows(rows)) => {
+                reversal.without_keys = !rows.is_empty();
+                self.apply(reversal)
+            }
+            (At::AsLeft(reversal, cause), UndoAnswer::Rows(rows)) => match rows.is_empty() {
+                true => self.blocked(self.due[0].table, self.due[0].seq, cause),
+                false => self.apply(reversal),
             },
-            (At::Apply(count, amount), UndoAnswer::Done) => {
-                self.amounts += if amount { count as u64 } else { 0 };
+            (At::Orphans(table), UndoAnswer::Rows(rows)) => self.found_orphans(table, &rows),
+            (At::Apply(reversal), UndoAnswer::Done) => {
+                let count = reversal.count;
+                self.amounts += if reversal.by_amount { count as u64 } else { 0 };
                 self.taken_back(count);
                 self.window = (self.window * 2).min(CHANGES_MAX);
                 self.go_on()
@@ -206,7 +235,7 @@ impl Compensation {
             }),
             (at, answer) => {
                 let words = format!("unexpected answer in {at:?}: {answer:?}");
-                self.give_up(Undone::Again(words))
+                self.give_up(Undone::Failed(words))
             }
         }
     }
@@ -220,10 +249,10 @@ impl Compensation {
         self.run(At::RollBack(outcome), "ROLLBACK".into())
     }
 
-    /// Somebody's change is in the way of this one: of which row?
-    fn blocked(&mut self, entry: Entry, cause: String) -> UndoStep {
-        let sql = self.tables[entry.table].show(&self.gid, entry.seq);
-        self.run(At::Key(entry.table, cause), sql)
+    /// Something is in the way of a change: of which row?
+    fn blocked(&mut self, table: usize, seq: u64, cause: String) -> UndoStep {
+        let sql = self.tables[table].show(&self.gid, seq);
+        self.run(At::Key(table, cause), sql)
     }
 
     fn list(&mut self) -> UndoStep {
@@ -238,13 +267,15 @@ impl Compensation {
         let entries: Option<Vec<Entry>> = rows.iter().map(|r| Entry::read(r)).collect();
         let known = |e: &Entry| e.table < self.tables.len();
         match entries {
-            Some(due) if due.is_empty() => self.mark(),
+            Some(due) if due.is_empty() => self.check_keys(),
             Some(due) if due.iter().all(known) => {
                 self.below = due.last().map(|e| e.seq);
                 self.due = due;
                 self.go_on()
             }
-            _ => self.give_up(Undone::Again(format!("the list of changes reads {rows:?}"))),
+            _ => self.give_up(Undone::Failed(format!(
+                "the list of changes reads {rows:?}"
+            ))),
         }
     }
 
@@ -268,7 +299,7 @@ impl Compensation {
         match first.change {
             Change::Delete => {
                 let sql = table.insert_again(&self.gid, &seqs);
-                self.run(At::Apply(count, false), sql)
+                self.apply(Reversal::new(sql, count, false))
             }
             change => {
                 let sql = table.inspect(&self.gid, change, &seqs);
@@ -284,7 +315,7 @@ impl Compensation {
         let standings: Option<Vec<Standing>> = rows.iter().map(|r| Standing::read(r)).collect();
         let seqs = |s: &[Standing]| s.iter().map(|s| s.seq).eq(run.iter().map(|e| e.seq));
         let Some(standings) = standings.filter(|s| seqs(s)) else {
-            return self.give_up(Undone::Again(format!("the changed rows read {rows:?}")));
+            return self.give_up(Undone::Failed(format!("the changed rows read {rows:?}")));
         };
         let (table, others) = (&self.tables[run[0].table], self.others);
         let change = run[0].change;
@@ -292,7 +323,7 @@ impl Compensation {
             Ok(plan) => plan,
             Err(cause) => {
                 let first = run[0];
-                return self.blocked(first, cause);
+                return self.blocked(first.table, first.seq, cause);
             }
         };
         let alike = |s: &&Standing| table.plan(change, s, others).as_ref() == Ok(&first);
@@ -312,23 +343,52 @@ impl Compensation {
         if !all {
             self.window = count;
         }
-        if let (Change::Insert, Others::Stay, Some(referring)) = (change, others, referring) {
-            return self.run(At::Referred(count), referring);
-        }
-        match sql {
-            Some(sql) => self.run(At::Apply(count, first.contains(&Restore::Amount)), sql),
-            None => {
-                self.taken_back(count);
-                self.go_on()
-            }
+        let Some(sql) = sql else {
+            self.taken_back(count);
+            return self.go_on();
+        };
+        let reversal = Reversal::new(sql, count, first.contains(&Restore::Amount));
+        match (change, others, referring) {
+            (Change::Insert, Others::Stay, Some(sql)) => self.run(At::Referred(reversal), sql),
+            _ => self.apply(reversal),
         }
     }
 
-    /// Deletes rows that were inserted, the latest of what is due.
-    fn delete(&mut self, count: usize) -> UndoStep {
-        let run = &self.due[..count];
-        let sql = self.tables[run[0].table].delete_again(&self.gid, &span(run));
-        self.run(At::Apply(count, false), sql)
+    fn apply(&mut self, reversal: Reversal) -> UndoStep {
+        if reversal.without_keys && self.others == Others::Stay {
+            let (table, seqs) = (self.due[0].table, span(&self.due[..reversal.count]));
+            let all = self.unchecked.entry(table).or_insert(seqs.clone());
+            *all = *seqs.start().min(all.start())..=*all.end();
+        }
+        let sql = reversal.statement();
+        self.run(At::Apply(reversal), sql)
+    }
+
+    /// All is taken back: foreign keys that were left out on the way must hold now.
+    fn check_keys(&mut self) -> UndoStep {
+        let Some((table, seqs)) = self.unchecked.pop_first() else {
+            return self.mark();
+        };
+        let sql = self.tables[table].orphans(&self.gid, &seqs);
+        self.run(At::Orphans(table), sql)
+    }
+
+    fn found_orphans(&mut self, table: usize, rows: &[Vec<Option<String>>]) -> UndoStep {
+        let Some(row) = rows.first() else {
+            return self.check_keys();
+        };
+        if let [Some(seq), Some(key)] = &row[..]
+            && let Ok(seq) = seq.parse()
+        {
+            let cause = format!(
+                "foreign key {key} would have rows without a parent: they had none before, or somebody \
+                 else has changed either table since"
+            );
+            return self.blocked(table, seq, cause);
+        }
+        self.give_up(Undone::Failed(format!(
+            "rows without a parent read {row:?}"
+        )))
     }
 
     fn taken_back(&mut self, count: usize) {
@@ -357,18 +417,30 @@ impl Compensation {
 
     /// A statement for several rows may fail where one for each would not: rows of a tree refer to each
     /// other, and values of a unique key change places.
-    fn refused(&mut self, at: &At, code: u16, message: String) -> UndoStep {
-        let At::Apply(count, _) = at else {
-            return self.give_up(Undone::Again(message));
+    fn refused(&mut self, at: At, code: u16, message: String) -> UndoStep {
+        let (of_keys, of_values) = (OF_KEYS.contains(&code), OF_VALUES.contains(&code));
+        let mut reversal = match at {
+            At::Apply(reversal) if of_keys || of_values || OF_ROWS.contains(&code) => reversal,
+            At::Commit => return self.give_up(Undone::Again(message)),
+            _ => return self.give_up(Undone::refused(code, message)),
         };
-        match (OF_ROWS.contains(&code), self.due.first().copied()) {
-            (true, Some(_)) if *count > 1 => {
-                self.window = 1;
-                self.go_on()
-            }
-            (true, Some(e)) => self.blocked(e, message),
-            _ => self.give_up(Undone::Again(message)),
+        let first = self.due[0];
+        if reversal.count > 1 {
+            self.window = 1;
+            return self.go_on();
         }
+        if of_keys && !reversal.without_keys {
+            reversal.without_keys = true;
+        } else if of_values && !reversal.without_values {
+            reversal.without_values = true;
+        } else {
+            return self.blocked(first.table, first.seq, message);
+        }
+        if (first.change, self.others) == (Change::Update, Others::Stay) {
+            let sql = self.tables[first.table].is_as_left(&self.gid, first.seq);
+            return self.run(At::AsLeft(reversal, message), sql);
+        }
+        self.apply(reversal)
     }
 }
 

@@ -17,6 +17,9 @@ const DECISIONS: &str = "shardwright_sys.branch";
 const TABLE_WAIT_S: u32 = 1;
 /// Longest text about what is in the way of an undo, in characters.
 const OBSTACLE_CHARS_MAX: usize = 500;
+/// Attempts that fail one after the other before a person is asked. One alone may have met a table that was
+/// just losing its triggers.
+const FAILURES_MAX: usize = 3;
 
 /// Settles the session of a connection that is used for undo alone.
 pub async fn settle(conn: &mut ServerConn) -> Result<(), ShardError> {
@@ -144,11 +147,13 @@ impl Undoing {
 
     /// Undoes a transaction; what is in the way is noted with it.
     pub async fn undo(&mut self, gid: [u8; 16], others: Others) -> Result<Undone, ShardError> {
-        let outcome = match self.tables_of(&gid).await? {
-            Ok(tables) => undo(&mut self.conn, gid, tables, others).await?,
-            Err(outcome) => outcome,
-        };
-        if let Undone::Blocked { .. } = &outcome {
+        let mut outcome = self.attempt(gid, others).await?;
+        for _ in 1..FAILURES_MAX {
+            if let Undone::Failed(_) = outcome {
+                outcome = self.attempt(gid, others).await?;
+            }
+        }
+        if let Undone::Blocked { .. } | Undone::Failed(_) = &outcome {
             let why = outcome.to_string();
             let why: String = why.chars().take(OBSTACLE_CHARS_MAX).collect();
             let sql = format!(
@@ -159,6 +164,13 @@ impl Undoing {
             self.conn.run(&sql).await?;
         }
         Ok(outcome)
+    }
+
+    async fn attempt(&mut self, gid: [u8; 16], others: Others) -> Result<Undone, ShardError> {
+        match self.tables_of(&gid).await? {
+            Ok(tables) => undo(&mut self.conn, gid, tables, others).await,
+            Err(outcome) => Ok(outcome),
+        }
     }
 
     /// Undoes a transaction, but leaves the last step until it is known whether it stays.
@@ -188,7 +200,9 @@ impl Undoing {
             UndoAnswer::Rows(_) | UndoAnswer::Done => {}
         }
         let Imaged { tables, changed } = match Imaged::of(&mut self.conn, gid).await {
-            Err(ShardError::Server { err, .. }) => return Ok(Err(Undone::Again(err.message))),
+            Err(ShardError::Server { err, .. }) => {
+                return Ok(Err(Undone::refused(err.code, err.message)));
+            }
             found => found?,
         };
         let blocked = self.changed_since(gid, &changed).await?;

@@ -10,6 +10,12 @@ pub enum NotUndoable {
     NoPrimaryKey,
     /// Not a table of InnoDB: what it holds does not belong to transactions.
     NotTransactional(String),
+    /// WITH SYSTEM VERSIONING: its history would keep what is undone.
+    Versioned,
+    /// It has a period, and triggers see the changes of FOR PORTION OF in another order than they happen.
+    Period,
+    /// This generated column is stored, and the undo's session may compute another value than the writer's.
+    Generated(String),
     /// It has a column of a name that undo tables have for themselves.
     Column(&'static str),
     /// A trigger of the table does more than assign columns, and would do so again when rows are put back.
@@ -37,6 +43,17 @@ impl Display for NotUndoable {
             NotUndoable::NotTransactional(engine) => {
                 write!(f, "its engine is {engine}, not InnoDB")
             }
+            NotUndoable::Versioned => {
+                f.write_str("it is system-versioned, and its history would keep what is undone")
+            }
+            NotUndoable::Period => {
+                f.write_str("it has a period, and changes FOR PORTION OF it cannot be undone")
+            }
+            NotUndoable::Generated(name) => write!(
+                f,
+                "its generated column {name} depends on the session (time zone, precision of division, \
+                 sql_mode or the date), and could get another value when rows are put back"
+            ),
             NotUndoable::Column(name) => {
                 write!(f, "undo has another use for the name of its column {name}")
             }

@@ -155,7 +155,7 @@ impl ProvisionalBranches {
             Undone::Again(why) => {
                 tracing::debug!(%gid, %shard, why, "a transaction is not undone yet on a shard");
             }
-            Undone::Blocked { .. } => {
+            Undone::Blocked { .. } | Undone::Failed(_) => {
                 let now = Instant::now();
                 let (since, tried) = self.blocked.entry(xid).or_insert((now, now));
                 *tried = now;
@@ -191,7 +191,9 @@ pub(crate) async fn resolve(
         };
         let why = match ended {
             Ok(Undone::Complete { .. } | Undone::Settled) => return Ok(Ok(())),
-            Ok(blocked @ Undone::Blocked { .. }) => return Ok(Err(blocked.to_string())),
+            Ok(blocked @ (Undone::Blocked { .. } | Undone::Failed(_))) => {
+                return Ok(Err(blocked.to_string()));
+            }
             Ok(Undone::Again(why)) => why,
             Err(ShardError::Server { err, .. }) => err.message,
             Err(e) => return Err(e),

@@ -7,7 +7,8 @@ use super::guard::KILL;
 use super::name::{
     EVENTS, PROVISIONAL, SCHEMA, guard_table, of_table, revoke_beside, trigger, undo_table,
 };
-use super::{Cascade, IsAtRest, NotUndoable, Surroundings, UndoTable, needed, related};
+use super::skipped::AS_STORED;
+use super::{IsAtRest, NotUndoable, UndoTable, needed, related, surroundings};
 use catalog::TableName;
 use shard::account::lock_name;
 use shard::{ServerConn, ShardError};
@@ -114,7 +115,8 @@ async fn make(
         Ok(triggers) => triggers,
         Err(why) => return Ok(Kept::Never(why)),
     };
-    // An earlier version made triggers without a guard, or with one that could be passed.
+    // An earlier version made triggers without a guard, with one that could be passed, or with images of
+    // skipped rows.
     let is_current = |name: &String| there.iter().any(|t| t.name == *name && t.is_current);
     if fits && wanted.iter().all(|(name, _)| is_current(name)) {
         related::make(conn, &undo, for_keys, is_at_rest).await?;
@@ -266,6 +268,7 @@ async fn triggers(
     let names: Vec<String> = names.collect();
     let sql = format!(
         "SELECT TRIGGER_NAME, ACTION_TIMING = 'BEFORE' OR LOCATE('{KILL}', ACTION_STATEMENT) > 0 \
+         AND (EVENT_MANIPULATION <> 'UPDATE' OR LOCATE('{AS_STORED}', ACTION_STATEMENT) > 0) \
          FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({})",
         quote_string(&table.database, false),
@@ -289,62 +292,8 @@ pub(super) async fn read(
     let Some(info) = schema::read::table(conn, table).await? else {
         return Ok(None);
     };
-    let (db, name) = (
-        quote_string(&table.database, false),
-        quote_string(&table.table, false),
-    );
-    let sql = format!(
-        "SELECT COALESCE(ENGINE, TABLE_TYPE) FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA = {db} AND TABLE_NAME = {name}"
-    );
-    let engine = texts(conn, &sql).await?;
-    let around = Surroundings {
-        engine: engine.into_iter().flatten().next().unwrap_or_default(),
-        cascades: cascades(conn, &db, &name).await?,
-    };
+    let around = surroundings::read(conn, table).await?;
     Ok(Some(UndoTable::of(table, &info.definition, &around)))
-}
-
-/// Foreign keys by which other rows change with those of a table, whose name comes quoted.
-async fn cascades(
-    conn: &mut ServerConn,
-    db: &str,
-    table: &str,
-) -> Result<Vec<Cascade>, ShardError> {
-    let sql = format!(
-        "SELECT CONSTRAINT_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, DELETE_RULE, UPDATE_RULE \
-         FROM information_schema.REFERENTIAL_CONSTRAINTS \
-         WHERE UNIQUE_CONSTRAINT_SCHEMA = {db} AND REFERENCED_TABLE_NAME = {table} ORDER BY 1, 2, 3"
-    );
-    let mut found = Vec::new();
-    for row in texts(conn, &sql).await? {
-        let Ok([schema, child, key, delete, update]) = <[String; 5]>::try_from(row) else {
-            continue;
-        };
-        let cascades = |rule: &str| !["RESTRICT", "NO ACTION"].contains(&rule);
-        let (on_delete, on_update) = (cascades(&delete), cascades(&update));
-        if !on_delete && !on_update {
-            continue;
-        }
-        let [in_schema, of_child, of_key] = [&schema, &child, &key].map(|n| quote_string(n, false));
-        let sql = format!(
-            "SELECT COLUMN_NAME, REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE \
-             WHERE TABLE_SCHEMA = {in_schema} AND TABLE_NAME = {of_child} AND CONSTRAINT_NAME = {of_key} \
-             ORDER BY ORDINAL_POSITION"
-        );
-        let columns = texts(conn, &sql).await?.into_iter();
-        let pair = |row: Vec<String>| <[String; 2]>::try_from(row).ok().map(|[a, b]| (a, b));
-        let columns: Vec<(String, String)> = columns.filter_map(pair).collect();
-        let referred = columns.iter().map(|(_, referred)| referred.clone());
-        found.push(Cascade {
-            key,
-            on_delete,
-            on_update: referred.filter(|_| on_update).collect(),
-            child: quote_qualified(&schema, &child),
-            columns,
-        });
-    }
-    Ok(found)
 }
 
 /// The average length of a table's rows, as the server estimates it. Of an empty table, which a load is about

@@ -34,7 +34,7 @@ pub(super) fn list(tables: &[UndoTable], gid: &[u8; 16], below: Option<u64>, max
 
 impl UndoTable {
     /// `kept` is the alias of the undo table, `t` that of the table.
-    fn same_row(&self) -> String {
+    pub(super) fn same_row(&self) -> String {
         let same = |i: &usize| {
             let name = quote_name(&self.columns[*i].name);
             format!("t.{name} = kept.{name}")
@@ -43,11 +43,11 @@ impl UndoTable {
         all.join(" AND ")
     }
 
-    fn real(&self) -> String {
+    pub(super) fn real(&self) -> String {
         quote_qualified(&self.table.database, &self.table.table)
     }
 
-    fn images(&self, gid: &[u8; 16], image: &str, seqs: &RangeInclusive<u64>) -> String {
+    pub(super) fn images(&self, gid: &[u8; 16], image: &str, seqs: &RangeInclusive<u64>) -> String {
         let (from, to) = (seqs.start(), seqs.end());
         format!(
             "kept.undo_gid = {} AND kept.undo_op = '{image}' AND kept.undo_seq BETWEEN {from} AND {to}",
@@ -108,8 +108,8 @@ impl UndoTable {
         )
     }
 
-    /// Others' rows that would go or change with rows that were inserted; `None` if there can be none. The
-    /// transaction's own are deleted by then, and the rows are locked: no more can come.
+    /// Rows that would go or change with rows that were inserted; `None` if there can be none. These are
+    /// locked by then: no more can come.
     pub(super) fn referring(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> Option<String> {
         let keys = self.cascades.iter().filter(|c| c.on_delete);
         let refers = keys.map(|c| {

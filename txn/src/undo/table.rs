@@ -2,13 +2,13 @@
 
 use super::all_clear::AllClear;
 use super::assigned::Assigned;
-use super::column;
 use super::guard::GuardedKey;
-use super::name;
 use super::obstacle::NotUndoable;
+use super::unchecked::KeyEnds;
+use super::{column, generated, name, skipped};
 use catalog::TableName;
 use catalog::definition::{Column, TableDefinition};
-use sql::ident::quote_string;
+use sql::ident::{quote_qualified, quote_string};
 
 /// Columns of an undo table besides those of its table.
 const OWN: [&str; 4] = ["undo_gid", "undo_seq", "undo_op", "undo_relative"];
@@ -18,11 +18,17 @@ const OWN: [&str; 4] = ["undo_gid", "undo_seq", "undo_op", "undo_relative"];
 pub struct Surroundings {
     /// As the server names it.
     pub engine: String,
-    /// Foreign keys by which other rows change with this table's.
-    pub cascades: Vec<Cascade>,
+    /// WITH SYSTEM VERSIONING.
+    pub is_versioned: bool,
+    /// It has a period of application time.
+    pub has_period: bool,
+    /// Columns that are in any index.
+    pub indexed: Vec<String>,
+    /// Foreign keys that refer to it, also those that change no rows.
+    pub referring: Vec<Cascade>,
 }
 
-/// A foreign key that changes the rows that refer to one, which no trigger sees.
+/// How a foreign key changes the rows that refer to one, which no trigger sees.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cascade {
     /// Its name.
@@ -47,6 +53,11 @@ pub struct UndoTable {
     pub(super) key: Vec<usize>,
     /// Places of columns that are in a unique key: an order of changes may matter.
     pub(super) unique: Vec<usize>,
+    /// Places of columns whose change UPDATE IGNORE may skip.
+    pub(super) refusable: Vec<usize>,
+    /// Its foreign keys, and those that refer to it.
+    pub(super) parents: Vec<KeyEnds>,
+    pub(super) children: Vec<KeyEnds>,
     /// Keys whose values get marks; the primary key is the first.
     pub(super) guarded: Vec<GuardedKey>,
     /// What its triggers must refuse, as it could not be undone.
@@ -66,6 +77,15 @@ impl UndoTable {
     ) -> Result<UndoTable, NotUndoable> {
         if !around.engine.eq_ignore_ascii_case("InnoDB") {
             return Err(NotUndoable::NotTransactional(around.engine.clone()));
+        }
+        if around.is_versioned {
+            return Err(NotUndoable::Versioned);
+        }
+        if around.has_period {
+            return Err(NotUndoable::Period);
+        }
+        if let Some(column) = generated::of_session(definition, &around.indexed) {
+            return Err(NotUndoable::Generated(column.name.clone()));
         }
         if let Some(name) = OWN.iter().find(|n| definition.column(n).is_some()) {
             return Err(NotUndoable::Column(name));
@@ -88,13 +108,24 @@ impl UndoTable {
             keys.any(|k| k.has(&c.name) || !k.partial.is_empty())
         };
         let unique = (0..columns.len()).filter(|i| in_unique(&columns[*i]));
+        let parents = definition.foreign_keys.iter();
+        let children = around.referring.iter().map(|c| KeyEnds {
+            name: c.key.clone(),
+            child: c.child.clone(),
+            parent: quote_qualified(&table.database, &table.table),
+            columns: c.columns.clone(),
+        });
+        let cascades = |c: &&Cascade| c.on_delete || !c.on_update.is_empty();
         Ok(UndoTable {
             table: table.clone(),
             key,
             unique: unique.collect(),
+            refusable: skipped::refusable(definition, &columns, &around.indexed),
+            parents: parents.map(|key| KeyEnds::of(table, key)).collect(),
+            children: children.collect(),
             guarded: GuardedKey::all(definition, primary),
             columns,
-            cascades: around.cascades.clone(),
+            cascades: around.referring.iter().filter(cascades).cloned().collect(),
             assigned,
             all_clear: None,
         })

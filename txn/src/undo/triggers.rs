@@ -66,13 +66,16 @@ impl UndoTable {
         };
         let rows: Vec<String> = images.iter().map(row).collect();
         let end_all_clear = self.all_clear.as_ref().map(|clear| clear.end());
+        let insert = format!("INSERT INTO {} VALUES {}; ", self.name(), rows.join(", "));
+        let insert = match event {
+            "update" => self.unless_skipped(&insert),
+            _ => insert,
+        };
         format!(
             "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}{}\
-             IF {MAY_BULK} THEN {CHECKS_ON}END IF; INSERT INTO {} VALUES {}; END; END IF; ",
+             IF {MAY_BULK} THEN {CHECKS_ON}END IF; {insert}END; END IF; ",
             self.refuse(event),
-            end_all_clear.unwrap_or_default(),
-            self.name(),
-            rows.join(", ")
+            end_all_clear.unwrap_or_default()
         )
     }
 

@@ -46,7 +46,9 @@ pub(super) async fn undo(s: &Session, gid: Gid, shards: &[ShardId]) -> Result<()
         loop {
             let why = match undo_on(s, gid, *shard).await {
                 Ok(Undone::Complete { .. } | Undone::Settled) => break,
-                Ok(blocked @ Undone::Blocked { .. }) => return Err(blocked.to_string()),
+                Ok(blocked @ (Undone::Blocked { .. } | Undone::Failed(_))) => {
+                    return Err(blocked.to_string());
+                }
                 Ok(Undone::Again(why)) | Err(why) => why,
             };
             if Instant::now() > until {
