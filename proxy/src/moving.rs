@@ -14,7 +14,7 @@ pub(crate) struct MovingTable {
     name: Rc<str>,
     /// The redistribution that it is under way by; its tables change their place together.
     pub job: Option<JobId>,
-    /// No transaction that has used no table of the job may begin to.
+    /// Only sessions that have a claim on the job's tables may use it.
     pub is_held: bool,
 }
 

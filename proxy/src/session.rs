@@ -7,6 +7,7 @@ mod after_steps;
 pub(crate) mod allowed;
 pub(crate) mod branch;
 pub(crate) mod branches;
+mod claims;
 pub(crate) mod client_io;
 pub(crate) mod client_state;
 pub(crate) mod counters;
@@ -216,8 +217,8 @@ impl Session {
         let busy = open || self.branches.pin_reasons().next().is_some();
         if busy || self.shown_busy {
             let pins: Vec<&str> = self.branches.pin_reasons().collect();
-            // What was used before the last COMMIT is kept no more; the youngest job is the one that waits.
-            let moving = self.branches.moving.iter().max();
+            // The youngest job is the one that waits.
+            let moving = self.branches.claims.iter().map(|(job, _)| job).max();
             let moving = moving.filter(|_| self.branches.is_begun());
             let keeps = moving.map_or(0, |job| job.0);
             self.client.info.set_state(open, &pins.join(", "), keeps);

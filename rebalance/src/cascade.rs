@@ -24,6 +24,11 @@ pub(crate) struct Cascade {
 }
 
 impl Cascade {
+    /// True if the log has what others refer to.
+    pub(crate) fn is_shown(&self, rows: &Rows<'_>) -> bool {
+        rows.change == RowChange::Insert || rows.shows(&self.by.logged_columns())
+    }
+
     /// The rows that refer to one that has changed; `None` for a value that cannot be read.
     pub(crate) fn changed(
         &self,

@@ -3,11 +3,12 @@
 use crate::Trouble;
 use crate::attempt::HeldTables;
 use crate::cutover::{Cutover, undo};
+use crate::differences::Doubt;
 use crate::job::Context;
 use crate::machine::Stage;
 use crate::names::Copy;
 use crate::table::Route;
-use crate::verify::{Comparison, Doubt};
+use crate::verify::Comparison;
 use catalog::record::PlacementRecord;
 use catalog::{Change, Reshard};
 use meta_client::MetaError;
@@ -43,7 +44,7 @@ impl HeldTables for Changing<'_> {
                 cutover.last_changes(until, comparison, self.doubts).await?;
                 match cutover.shared.is_suspect.get() {
                     true => Err(Trouble::new(
-                        "the other kind of server may have changed or dropped a row: all are compared again",
+                        "a copy may have changed or dropped a row: all are compared again",
                     )),
                     false => Ok(()),
                 }

@@ -4,9 +4,12 @@
 //! Why that is enough: a stretch is read after all changes were copied that it is not newer than, and a row
 //! that changes while a stretch is under way is copied again after it. A log shows a change a moment before
 //! it is committed, so changed rows are read with a lock, which waits for that.
+//!
+//! Not every value arrives as it was, so a row that is copied again is compared again.
 
 use crate::Trouble;
 use crate::conns::{Conns, Role, Servers};
+use crate::differences::{DOUBTS_MAX, Doubt, differences, settle};
 use crate::follow::{Changed, Changes, Keys, Taken};
 use crate::key::Literal;
 use crate::names::{Copy, quoted};
@@ -17,7 +20,7 @@ use crate::{throttle, write};
 use catalog::{ShardId, TableName};
 use shard::{LogPosition, RowStream, ServerConn};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use wire::command::execute::ParamList;
@@ -40,8 +43,8 @@ pub(crate) struct Shared {
     pub places: Places,
     /// The serving copies are renamed away: rows are read there.
     pub is_away: Cell<bool>,
-    /// A server of the other kind may have changed a value or dropped a row since the last comparison began:
-    /// there is no switch before another one.
+    /// Rows may have been changed or dropped on their way since the last comparison began, and it is not known
+    /// which: there is no switch before another one.
     pub is_suspect: Cell<bool>,
     /// No new stretch is begun.
     pub is_paused: Cell<bool>,
@@ -79,6 +82,10 @@ pub(crate) struct LaneState {
     began_at: RefCell<LogPosition>,
     /// Rows copied, and whether that is all, by table.
     pub tables: RefCell<BTreeMap<usize, (u64, bool)>>,
+    /// Rows that differed behind their copying, most of them because they had changed once more.
+    pub doubts: RefCell<BTreeSet<Doubt>>,
+    /// There may be others: an earlier lane had some, or they were too many.
+    pub has_lost_doubts: Cell<bool>,
     pub failed: RefCell<Option<Trouble>>,
     /// Held during each step; who takes it stops the lane between two.
     pub turn: tokio::sync::Mutex<()>,
@@ -130,6 +137,10 @@ impl Lane {
         lane.state.server_id.set(conn.server_id().await?);
         let end = conn.log_position().await?;
         lane.state.began_at.replace(end.unwrap_or_default());
+        if shared.place.had_doubts(conn).await? {
+            lane.state.has_lost_doubts.set(true);
+            shared.is_suspect.set(true);
+        }
         let mut known = BTreeMap::new();
         for (n, table) in shared.tables.iter().enumerate() {
             if table.sources.contains(&source) {
@@ -198,15 +209,50 @@ impl Lane {
         self.state.seen.replace(seen);
         if self.noted.elapsed() > NOTE_EVERY && self.noted_position != reached {
             let (place, source) = (self.shared.place, self.source);
+            // Statements wait, and the switch compares them in a moment.
+            if !self.shared.is_away.get() {
+                self.settle_doubts().await?;
+            }
+            let state = &self.state;
+            let has_doubts = state.has_lost_doubts.get() || !state.doubts.borrow().is_empty();
             let conn = self.readers.on(source).await?;
-            place.set_followed(conn, &reached).await?;
+            place.set_followed(conn, &reached, has_doubts).await?;
             (self.noted, self.noted_position) = (Instant::now(), reached);
         }
         Ok(any)
     }
 
+    /// Forgets the doubts about rows that agree by now.
+    async fn settle_doubts(&mut self) -> Result<(), Trouble> {
+        let (shared, doubts) = (&self.shared, self.state.doubts.borrow().clone());
+        let left = settle(
+            &mut self.writers,
+            &shared.tables,
+            |t| shared.serving(t),
+            &doubts,
+        )
+        .await?;
+        self.state.doubts.replace(left);
+        Ok(())
+    }
+
+    async fn add_doubts(&mut self, more: BTreeSet<Doubt>) -> Result<(), Trouble> {
+        let state = self.state.clone();
+        state.doubts.borrow_mut().extend(more);
+        if state.doubts.borrow().len() <= DOUBTS_MAX {
+            return Ok(());
+        }
+        self.settle_doubts().await?;
+        // Half of them, or each further row would have all compared again.
+        if state.doubts.borrow().len() > DOUBTS_MAX / 2 {
+            state.doubts.take();
+            state.has_lost_doubts.set(true);
+            self.shared.is_suspect.set(true);
+        }
+        Ok(())
+    }
+
     async fn copy_keys(&mut self, keys: Keys) -> Result<(), Trouble> {
-        let shared = self.shared.clone();
         for (n, keys) in keys {
             let (mut rows, mut by_copy) = (Vec::new(), Vec::new());
             for changed in keys {
@@ -216,21 +262,18 @@ impl Lane {
                 }
             }
             for some in by_copy.chunks(CHANGED_MAX) {
-                self.copy_by_copies(&shared.tables[n], some).await?;
+                self.copy_by_copies(n, some).await?;
             }
             for some in rows.chunks(CHANGED_MAX) {
-                self.copy_rows(&shared.tables[n], some).await?;
+                self.copy_rows(n, some).await?;
             }
         }
         Ok(())
     }
 
     /// Copies the rows again whose copies meet a condition.
-    async fn copy_by_copies(
-        &mut self,
-        table: &MovingTable,
-        conditions: &[Box<str>],
-    ) -> Result<(), Trouble> {
+    async fn copy_by_copies(&mut self, n: usize, conditions: &[Box<str>]) -> Result<(), Trouble> {
+        let table = &self.shared.tables.clone()[n];
         let (key, met) = (&table.key, conditions.join(" OR "));
         for target in &table.targets {
             let mut low: Option<Vec<Literal>> = None;
@@ -251,15 +294,16 @@ impl Lane {
                 if low.is_none() {
                     break;
                 }
-                self.copy_rows(table, &named).await?;
+                self.copy_rows(n, &named).await?;
             }
         }
         Ok(())
     }
 
     /// Brings the next copy of these rows to what they are now.
-    async fn copy_rows(&mut self, table: &MovingTable, keys: &[Box<str>]) -> Result<(), Trouble> {
+    async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), Trouble> {
         let (shared, rows) = (self.shared.clone(), keys.join(" OR "));
+        let table = &shared.tables[n];
         let _turn = match table.wanders {
             true => Some(shared.one_at_a_time.lock().await),
             false => None,
@@ -279,8 +323,14 @@ impl Lane {
             "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
             table.selected
         );
-        for source in sources {
-            self.copy_answer(table, source, &sql).await?;
+        for source in &sources {
+            self.copy_answer(table, *source, &sql).await?;
+        }
+        // Until then the comparison of all rows is still to begin.
+        if self.state.is_whole() {
+            let more =
+                differences(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
+            self.add_doubts(more).await?;
         }
         Ok(())
     }

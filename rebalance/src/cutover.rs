@@ -8,17 +8,19 @@ use crate::Trouble;
 use crate::conns::{Role, Servers};
 use crate::copy::{LaneState, Shared};
 use crate::counters::{self, Counters};
+use crate::differences::Doubt;
 use crate::fence::Fence;
 use crate::locks::{no_wait, try_lock, wait_briefly};
 use crate::machine::{Name, Names, put_back};
 use crate::names::quoted;
 use crate::store::Place;
 use crate::table::{MovingTable, Route};
-use crate::verify::{Comparison, Doubt};
+use crate::verify::Comparison;
 use crate::{foreign, images, triggers};
+use catalog::reshard::claims_on;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
-use peers::{Patience, Peers, Wanted};
+use peers::{NotReached, Patience, Peers, Wanted};
 use router::views::Views;
 use schema::size::of_table;
 use shard::{LogPosition, ServerConn};
@@ -36,6 +38,11 @@ const FOLLOW_PAUSE: Duration = Duration::from_millis(1);
 
 /// The lanes, by the shard that they read.
 pub(crate) type Lanes = BTreeMap<ShardId, Rc<LaneState>>;
+
+/// The rows that differed when a lane had copied them.
+pub(crate) fn doubts_of(lanes: &Lanes) -> impl Iterator<Item = Doubt> {
+    lanes.values().flat_map(|lane| lane.doubts.borrow().clone())
+}
 
 /// One attempt.
 pub(crate) struct Cutover<'r> {
@@ -234,6 +241,32 @@ pub(crate) async fn wait_for_epoch(
     reached.map_err(|e| Trouble::new(e.to_string()))
 }
 
+/// No session has a claim on the tables any more, by which its statements go on while they are held. The locks
+/// of the servers do not show these: a statement may name a table and lock none.
+pub(crate) async fn wait_for_claims(
+    (servers, peers): (&Servers, &Peers),
+    epoch: u64,
+    (until, ended_by): (Instant, Instant),
+) -> Result<(), Trouble> {
+    let now = Instant::now();
+    let wanted = Wanted {
+        epoch,
+        tables: vec![claims_on(servers.job)],
+        except: None,
+    };
+    let patience = Patience {
+        statements: ended_by.saturating_duration_since(now),
+        silence: until.saturating_duration_since(now) / 3,
+    };
+    let reached = peers.wait_for_epoch(&wanted, patience).await;
+    reached.map_err(|e| match e {
+        NotReached::InUse { proxy, .. } => {
+            Trouble::in_use(format!("a transaction at {proxy} still uses the tables"))
+        }
+        e => Trouble::new(e.to_string()),
+    })
+}
+
 impl<'r> Cutover<'r> {
     /// Opens all connections that are needed while others wait.
     pub(crate) async fn ready(
@@ -277,8 +310,9 @@ impl<'r> Cutover<'r> {
     ) -> Result<(), Trouble> {
         let held = self.route.held();
         wait_for_epoch((self.servers, self.peers), held, epoch, until).await?;
-        let unused_by = Instant::now() + transactions_wait;
-        self.prove_unused(unused_by.min(until)).await?;
+        let unused_by = until.min(Instant::now() + transactions_wait);
+        wait_for_claims((self.servers, self.peers), epoch, (until, unused_by)).await?;
+        self.prove_unused(unused_by).await?;
         let route = self.route;
         let ended = on_all(&mut self.conns, |_, conn| images::end(conn, route, until));
         all(ended.await).map(drop)
@@ -298,15 +332,12 @@ impl<'r> Cutover<'r> {
     ) -> Result<(), Trouble> {
         let applied = |lane: &LaneState| lane.applied.borrow().clone();
         self.catch_up(until, applied).await?;
-        if !doubts.is_empty()
-            && let Some((n, row)) = comparison.settle(doubts).await?.first()
-        {
-            let name = &self.shared.tables[*n].name;
-            return Err(Trouble::new(format!(
-                "the copies of {name} differ in the row {row}"
-            )));
+        let mut doubts = doubts.clone();
+        doubts.extend(doubts_of(self.lanes));
+        match comparison.settle(&doubts).await?.first() {
+            Some((n, row)) => Err(Trouble::new(self.shared.tables[*n].differs_in(row))),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Waits until no transaction has used the tables: for a moment they are all locked at once.
@@ -499,7 +530,7 @@ impl<'r> Cutover<'r> {
         };
         let begun = on_all(&mut self.conns, |_, conn| async move {
             if let Some(position) = conn.log_position().await? {
-                back.set_followed(conn, &position).await?;
+                back.set_followed(conn, &position, false).await?;
             }
             Ok(())
         });

@@ -271,6 +271,11 @@ async fn of_server(
     let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
     let lacking = privileges::lacking(&mut conn, &user, &names).await?;
     out.obstacles.extend(lacking);
+    match settings::filtered(&mut conn, &names).await {
+        // The list has the privilege that is missing.
+        Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
+        found => out.obstacles.extend(found?),
+    }
     if let Some(seconds) = settings::log_retention_s(&mut conn).await? {
         out.log_retention_s.insert(servers.name(shard), seconds);
     }

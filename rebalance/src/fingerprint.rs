@@ -38,8 +38,16 @@ impl Crossing {
     /// What stands for a column on both kinds; `None` if it is not compared.
     fn part(&self, c: &Column) -> Option<String> {
         let name = quote_name(&c.name);
-        // A new copy shows that both servers compute the same. The old one computes as it always did.
-        if c.generated.is_some() && self.is_back {
+        // A new copy shows that both servers compute the same. The old one computes as it always did, but
+        // without the writer's time zone; from a document it does so after MySQL has put that in order.
+        let has_json = || {
+            self.translation
+                .before
+                .columns
+                .iter()
+                .any(|c| c.base_type() == "json")
+        };
+        if c.generated.is_some() && self.is_back && (!is_computed(c) || has_json()) {
             return None;
         }
         let next = self.translation.definition(!self.is_back).column(&c.name);
@@ -52,6 +60,17 @@ impl Crossing {
             _ => part(c),
         })
     }
+}
+
+/// True if a server computes it when the row is written, by the settings of that session.
+fn is_computed(c: &Column) -> bool {
+    c.generated.as_ref().is_some_and(|g| g.stored)
+}
+
+/// The stored generated columns, quoted.
+pub(crate) fn computed(table: &TableDefinition) -> Vec<String> {
+    let columns = table.columns.iter().filter(|c| is_computed(c));
+    columns.map(|c| quote_name(&c.name)).collect()
 }
 
 /// A floating-point number to its last bit.
@@ -98,7 +117,7 @@ pub(crate) fn selected(c: &Column, is_crossing: bool) -> String {
 pub(crate) fn fingerprint(table: &TableDefinition, crossing: Option<&Crossing>) -> String {
     let of_column = |c: &Column| match crossing {
         Some(crossing) => crossing.part(c),
-        None if c.generated.is_some() => None,
+        None if c.generated.is_some() && !is_computed(c) => None,
         // MySQL's documents may hold dates, decimals and bytes, of which their text makes other values.
         None if c.base_type() == "json" => {
             let types = json_document::types_of(&quote_name(&c.name));

@@ -2,14 +2,11 @@
 //! shard says when it is copied, however often it changed.
 
 use crate::Trouble;
-use crate::names::MOVE_DATABASE;
 use crate::table::MovingTable;
-use catalog::SameName;
+use crate::{logged, settings};
 use catalog::ShardId;
-use router::Mentions;
 use shard::{LogPosition, LogStream, ServerConn};
-use sql::ddl::Ddl;
-use sql::{Flavor, LexMode, Lexed, ObjectName, Statement, classify};
+use sql::Flavor;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
@@ -103,7 +100,7 @@ impl Changes {
 
 /// Reads the log of a shard from a place on, until it fails. What fails is said to whoever takes changes.
 pub(crate) async fn follow(
-    (source, conn): (ShardId, ServerConn),
+    (source, mut conn): (ShardId, ServerConn),
     server_id: u32,
     from: LogPosition,
     tables: Rc<Vec<MovingTable>>,
@@ -111,9 +108,16 @@ pub(crate) async fn follow(
 ) {
     changes.noted.borrow_mut().reached = from.clone();
     let read = async {
+        // The server may have been started anew since the job was examined.
+        let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
+        if let Some(why) = settings::filtered(&mut conn, &names).await? {
+            return Err(Trouble::of_log(why));
+        }
+        let flavor = Flavor::from_version(&conn.version);
         let log = conn.read_log(server_id, &from).await?;
         let reader = Reader {
             source,
+            flavor,
             tables,
             maps: HashMap::new(),
             open: Vec::new(),
@@ -134,6 +138,7 @@ type Named = (usize, Changed);
 struct Reader {
     /// Whose log it is.
     source: ShardId,
+    flavor: Flavor,
     tables: Rc<Vec<MovingTable>>,
     /// Numbers of the tables that are followed, with their number in the job.
     maps: HashMap<u64, (usize, TableMap)>,
@@ -227,6 +232,12 @@ impl Reader {
         };
         let table = &self.tables[*n];
         let (wanted, open, mut unread) = (table.key.logged_columns(), &mut self.open, false);
+        if !rows.shows(&wanted) || !table.cascades.iter().all(|c| c.is_shown(rows)) {
+            return Err(Trouble::of_log(format!(
+                "a change of {} is in the binary log without its key: set binlog_row_image = FULL",
+                table.name
+            )));
+        }
         rows.each(map, &wanted, |key| {
             match table.key.condition(key) {
                 Some(condition) => open.push((*n, Changed::Row(condition.into()))),
@@ -295,67 +306,9 @@ impl Reader {
             self.prepared.remove(xid.trim().as_bytes());
         } else {
             self.commit(written_s);
-            self.check_effect(&String::from_utf8_lossy(database), &text)?;
+            let database = String::from_utf8_lossy(database);
+            logged::check(&self.tables, (&database, &text), self.flavor)?;
         }
         Ok(())
-    }
-
-    /// Proxies refuse to change the structure of a table that moves; somebody may do it past them. And a
-    /// change of rows that is there as a statement names none of them.
-    fn check_effect(&self, database: &str, text: &str) -> Result<(), Trouble> {
-        if text.contains(MOVE_DATABASE) {
-            return Ok(());
-        }
-        let (bytes, mode) = (text.as_bytes(), LexMode::default());
-        let Ok(lexed) = Lexed::new(bytes, mode, Flavor::default()) else {
-            return Ok(());
-        };
-        let statement = classify(bytes, &lexed, mode);
-        let is_of_rows = matches!(
-            statement,
-            Statement::Insert(_) | Statement::Update | Statement::Delete | Statement::Load(_)
-        );
-        if is_of_rows {
-            let mentions = Mentions::of(Some(database), bytes, &lexed.tokens);
-            let table = self.tables.iter().find(|t| mentions.may_mean(&t.name));
-            return table.map_or(Ok(()), |t| {
-                Err(Trouble::of_log(format!(
-                    "a change of {} is in the binary log as a statement: set binlog_format = ROW",
-                    t.name
-                )))
-            });
-        }
-        let Statement::Ddl(ddl) = statement else {
-            return Ok(());
-        };
-        let changed = changed(&ddl);
-        let is_changed = |t: &&MovingTable| {
-            changed.iter().any(|o| {
-                let in_database = o.database.as_deref().unwrap_or(database);
-                in_database.is_name(&t.name.database) && o.name.is_name(&t.name.table)
-            })
-        };
-        match self.tables.iter().find(is_changed) {
-            Some(t) => Err(Trouble::new(format!(
-                "{} was changed on its shard past the proxies: cancel the job",
-                t.name
-            ))),
-            None => Ok(()),
-        }
-    }
-}
-
-/// Tables whose structure or rows a statement changes.
-fn changed(ddl: &Ddl) -> Vec<&ObjectName> {
-    match ddl {
-        Ddl::DropTable {
-            tables,
-            temporary: false,
-            ..
-        } => tables.iter().collect(),
-        Ddl::AlterTable { table, .. } | Ddl::CreateIndex { table, .. } => vec![table],
-        Ddl::RenameTable { pairs, .. } => pairs.iter().map(|(from, _)| from).collect(),
-        Ddl::Truncate(table) | Ddl::DropIndex(table) => vec![table],
-        _ => Vec::new(),
     }
 }

@@ -5,7 +5,7 @@
 use crate::Trouble;
 use crate::attempt::{Ended, HeldTables, carry_out};
 use crate::conns::Servers;
-use crate::cutover::wait_for_epoch;
+use crate::cutover::{wait_for_claims, wait_for_epoch};
 use crate::fence::{Fence, beyond_reach};
 use crate::job::{Context, now_ms};
 use crate::locks::try_lock;
@@ -111,6 +111,8 @@ impl HeldTables for AllLeaving<'_> {
         let (with, held) = ((&cx.servers, &cx.peers), cx.meta.watch().borrow().clone());
         let tables: Vec<_> = asked.tables.iter().map(|t| t.name.clone()).collect();
         wait_for_epoch(with, tables.clone(), epoch, until).await?;
+        let ended_by = until.min(Instant::now() + self.transactions_wait);
+        wait_for_claims(with, epoch, (until, ended_by)).await?;
         for shard in &mut self.all {
             let limits = (until, self.transactions_wait);
             shard.end(&cx.servers, (&held, &tables), limits).await?;

@@ -49,7 +49,7 @@ pub(crate) async fn prepare(
         let mut conn = servers.open(shard, Role::Prepare).await?;
         place.forget(&mut conn).await?;
         let position = begin_to_follow(&mut conn).await?;
-        place.set_followed(&mut conn, &position).await?;
+        place.set_followed(&mut conn, &position, false).await?;
         out.insert(shard, position);
     }
     Ok(Some(out))

@@ -120,13 +120,20 @@ impl Place {
         }))
     }
 
+    /// True if rows that were copied before that place may differ from their copies.
+    pub(crate) async fn had_doubts(self, conn: &mut ServerConn) -> Result<bool, Trouble> {
+        let found = self.read(conn, LOG).await?;
+        Ok(found.is_some_and(|(_, doubts)| doubts > 0))
+    }
+
     pub(crate) async fn set_followed(
         self,
         conn: &mut ServerConn,
         position: &LogPosition,
+        has_doubts: bool,
     ) -> Result<(), Trouble> {
         let place = format!("{}/{position}", conn.server_id().await?);
-        self.write(conn, LOG, (&place, 0)).await
+        self.write(conn, LOG, (&place, has_doubts.into())).await
     }
 
     /// Forgets everything of the direction: the next copies are empty.

@@ -1,15 +1,16 @@
 //! The tables of a job, in the direction in which rows are copied now.
 
 use crate::cascade::{self, Cascade};
-use crate::fingerprint::{Crossing, fingerprint, selected};
+use crate::fingerprint::{Crossing, computed, fingerprint, selected};
 use crate::foreign;
 use crate::key::PrimaryKey;
 use crate::moves::{concerned, shards_with};
 use crate::names::{Copy, quoted};
 use catalog::SameName;
-use catalog::definition::{ForeignKey, TableDefinition, Trigger};
+use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::reshard::Moved;
 use catalog::{Catalog, JobId, Placement, Reshard, ShardId, TableId, TableName};
+use router::views::Views;
 use sql::ident::quote_name;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +20,8 @@ pub(crate) struct MovingTable {
     /// Its name, under which one copy serves.
     pub name: TableName,
     pub id: TableId,
+    /// The views that show it.
+    pub views: Vec<TableName>,
     pub key: PrimaryKey,
     /// The columns that are stored, quoted, with commas.
     pub columns: String,
@@ -26,6 +29,10 @@ pub(crate) struct MovingTable {
     pub selected: String,
     /// See [`fingerprint`].
     pub fingerprint: String,
+    /// The stored generated columns, which the next copy computes anew.
+    pub computed: Vec<String>,
+    /// Rows of two shards may be equal in a unique key other than the primary one.
+    has_loose_key: bool,
     /// Its next copy is on the other kind of server.
     pub crossing: Option<Crossing>,
     /// Where the columns of the sharding key stand among them.
@@ -88,6 +95,12 @@ impl Route {
         let tables = tables.filter(|t| !joins.is_empty() || t.before != t.after);
         let tables = tables.map(|t| table(catalog, job, t, (serving, joins)));
         let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
+        let views = Views::of(catalog);
+        for table in &mut tables {
+            table
+                .views
+                .extend(views.over(std::slice::from_ref(&table.name)));
+        }
         cascade::note(catalog, &mut tables)?;
         foreign::check(catalog, &tables)?;
         Ok(Route {
@@ -167,6 +180,25 @@ fn is_in_primary_key(placement: &Placement, definition: &TableDefinition) -> boo
     }
 }
 
+/// A unique key that no shard can enforce: ids that clients give themselves may be there twice.
+fn has_loose_key(placement: &Placement, definition: &TableDefinition) -> bool {
+    let Placement::Sharded(s) = placement else {
+        return false;
+    };
+    let is_loose = |k: &UniqueKey| k.name != "PRIMARY" && !k.has_all(&s.key);
+    definition.unique_keys.iter().any(is_loose)
+}
+
+/// Those of the holders that rows are read from.
+fn sources(placement: &Placement, holders: &[ShardId]) -> Vec<ShardId> {
+    let holders = holders.iter().copied();
+    match placement {
+        Placement::Sharded(s) => holders.filter(|h| s.shards().contains(h)).collect(),
+        // They all have the same rows.
+        _ => holders.take(1).collect(),
+    }
+}
+
 fn table(
     catalog: &Catalog,
     job: JobId,
@@ -184,16 +216,10 @@ fn table(
     let all = concerned(&from, &to, &catalog.shard_ids());
     let holders_now = holders(catalog, &from, &all);
     let stays = !joins.is_empty();
-    let sources = match &from {
+    let sources = match stays {
         // The tables stay as they are; the new shards get copies of one.
-        _ if stays => catalog.shards.keys().take(1).copied().collect(),
-        Placement::Sharded(s) => holders_now
-            .iter()
-            .filter(|h| s.shards().contains(h))
-            .copied()
-            .collect(),
-        // They all have the same rows.
-        _ => holders_now.iter().take(1).copied().collect(),
+        true => catalog.shards.keys().take(1).copied().collect(),
+        false => sources(&from, &holders_now),
     };
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
@@ -213,10 +239,13 @@ fn table(
     Ok(MovingTable {
         name: name.clone(),
         id: table.id,
+        views: Vec::new(),
         key,
         columns: columns.join(", "),
         selected: selected.join(", "),
         fingerprint: fingerprint(definition, crossing.as_ref()),
+        computed: computed(definition),
+        has_loose_key: has_loose_key(&from, definition),
         crossing,
         sharding_columns: sharding_columns.collect::<Result<_, _>>()?,
         foreign_keys: definition.foreign_keys.clone(),
@@ -237,9 +266,22 @@ fn table(
 }
 
 impl MovingTable {
-    /// See [`Crossing::may_collide`].
+    /// Two rows that serve may be equal in a unique key of the next copy, where one displaces the other.
     pub(crate) fn may_collide(&self) -> bool {
-        self.crossing.as_ref().is_some_and(|c| c.may_collide)
+        self.has_loose_key || self.crossing.as_ref().is_some_and(|c| c.may_collide)
+    }
+
+    /// Why there is no switch while the copies of this row differ.
+    pub(crate) fn differs_in(&self, row: &str) -> String {
+        let text = format!("the copies of {} differ in the row {row}", self.name);
+        match self.computed.is_empty() {
+            true => text,
+            false => format!(
+                "{text}; a copy computes {} anew, in UTC: a stored column that depends on the time zone \
+                 or other settings of its writer has to become a plain one first",
+                self.computed.join(", ")
+            ),
+        }
     }
 
     /// The next copy, as statements write it.

@@ -6,7 +6,8 @@ use crate::attempt::{Ended, carry_out};
 use crate::changing::Changing;
 use crate::conns::Role;
 use crate::copy::{Lane, Shared};
-use crate::cutover::{Cutover, Lanes};
+use crate::cutover::{Cutover, Lanes, doubts_of};
+use crate::differences::Doubt;
 use crate::examine::in_the_servers;
 use crate::fence::{BeyondReach, beyond_reach};
 use crate::follow::{Changes, follow};
@@ -19,9 +20,9 @@ use crate::place::Places;
 use crate::prepare::prepare;
 use crate::rehearse::READY;
 use crate::store::Place;
-use crate::table::Route;
+use crate::table::{MovingTable, Route};
 use crate::throttle::{Throttle, rest};
-use crate::verify::{Compared, Comparison, Doubt, Pass};
+use crate::verify::{Compared, Comparison, Pass};
 use catalog::reshard::ReshardLimits;
 use catalog::{Reshard, ShardId};
 use futures_util::future::try_join_all;
@@ -105,7 +106,11 @@ impl<'c> Work<'c> {
             places: Places::default(),
             is_away: Cell::new(false),
             // What a server said to an earlier driver or attempt is not known.
-            is_suspect: Cell::new(tables.iter().any(|t| t.crossing.is_some())),
+            is_suspect: Cell::new(
+                tables
+                    .iter()
+                    .any(|t| t.crossing.is_some() || t.may_collide()),
+            ),
             // Until the limits are applied.
             is_paused: Cell::new(true),
             streams: Default::default(),
@@ -312,10 +317,8 @@ impl<'c> Work<'c> {
         }
         cx.report.stage("switching");
         let mut comparison = Comparison::new(shared.clone());
-        if !self.doubts.is_empty() {
-            // Also opens its connections before anybody waits.
-            self.doubts = comparison.settle(&self.doubts).await?;
-        }
+        comparison.connect().await?;
+        self.doubts = comparison.settle(&self.doubts).await?;
         let with = (&cx.servers, &cx.peers);
         let ready = Cutover::ready(with, (&self.route, &shared), &self.lanes);
         let mut cutover = ready.await?;
@@ -367,10 +370,13 @@ impl<'c> Work<'c> {
 
     /// Starts over with the lanes where they were.
     async fn resume(&mut self) -> Result<(), Trouble> {
-        let doubts = std::mem::take(&mut self.doubts);
+        let mut doubts = std::mem::take(&mut self.doubts);
+        doubts.extend(doubts_of(&self.lanes));
         let again = Work::begin(self.cx, self.route.clone(), None).await?;
         let again = again.ok_or_else(|| Trouble::new("the binary log has lost changes"))?;
-        if self.route.serving == Copy::Old && !self.route.tables.iter().any(|t| t.may_collide()) {
+        let is_back = self.route.serving == Copy::New;
+        let is_unsure = |t: &MovingTable| t.may_collide() || is_back && t.crossing.is_some();
+        if !self.route.tables.iter().any(is_unsure) {
             // What was being written is written again, and the server warns again.
             again.shared.is_suspect.set(self.shared.is_suspect.get());
         }

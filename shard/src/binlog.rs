@@ -56,8 +56,8 @@ impl ServerConn {
         id.ok_or_else(|| self.broken("the number of a server"))
     }
 
-    /// Where the next change will stand in the log; `None` if the server writes none.
-    pub async fn log_position(&mut self) -> Result<Option<LogPosition>, ShardError> {
+    /// The file, the position, and the filters; nothing if the server writes no log.
+    async fn log_status(&mut self) -> Result<Vec<String>, ShardError> {
         let new_words = match self.version.contains("MariaDB") {
             true => None,
             // MySQL before 8.2 has the old words alone, and 8.4 the new ones.
@@ -68,7 +68,21 @@ impl ServerConn {
             None => self.run("SHOW MASTER STATUS").await?,
         };
         let rows = answer.text_rows().map_err(|e| self.broken(e))?;
-        let Some([file, offset, ..]) = rows.first().map(Vec::as_slice) else {
+        Ok(rows.into_iter().next().unwrap_or_default())
+    }
+
+    /// The databases of `--binlog-do-db` and of `--binlog-ignore-db`, each with commas between them.
+    pub async fn log_filters(&mut self) -> Result<(String, String), ShardError> {
+        let mut lists = self.log_status().await?.into_iter().skip(2);
+        Ok((
+            lists.next().unwrap_or_default(),
+            lists.next().unwrap_or_default(),
+        ))
+    }
+
+    /// Where the next change will stand in the log; `None` if the server writes none.
+    pub async fn log_position(&mut self) -> Result<Option<LogPosition>, ShardError> {
+        let [file, offset, ..] = &self.log_status().await?[..] else {
             return Ok(None);
         };
         let offset = offset.parse().map_err(|_| self.broken("a log position"))?;

@@ -3,12 +3,14 @@
 
 mod advice;
 mod checks;
+mod claims;
 mod counters;
 mod family;
 mod faults;
 mod forgotten;
 mod growth;
 mod hours;
+mod inexact;
 mod keys;
 mod late;
 mod leaving;
@@ -20,6 +22,7 @@ mod one_key;
 mod orders;
 mod prerequisites;
 mod trapped;
+mod unlogged;
 pub mod unshown;
 
 use crate::cluster::{Cluster, connect, error_of, try_connect};

@@ -19,6 +19,8 @@ use crate::read::{Malformed, Reader};
 const HEADER_LEN: usize = 19;
 /// Bytes of the checksum behind an event.
 const CHECKSUM_LEN: usize = 4;
+/// Bytes by which the event of LOAD DATA has a longer head than that of other statements.
+const LOAD_HEAD_LEN: usize = 13;
 /// The event is made for whoever reads, and stands in no file.
 const ARTIFICIAL: u16 = 0x20;
 
@@ -26,6 +28,8 @@ mod kind {
     pub(super) const QUERY: u8 = 2;
     pub(super) const ROTATE: u8 = 4;
     pub(super) const XID: u8 = 16;
+    /// LOAD DATA, where the log is not one of rows.
+    pub(super) const EXECUTE_LOAD_QUERY: u8 = 18;
     pub(super) const TABLE_MAP: u8 = 19;
     pub(super) const INCIDENT: u8 = 26;
     pub(super) const XA_PREPARE: u8 = 38;
@@ -148,7 +152,8 @@ fn content(kind: u8, mut r: Reader<'_>) -> Result<Content<'_>, Malformed> {
         },
         kind::TABLE_MAP => Content::TableMap(TableMap::read(r)?),
         kind::XID => Content::Committed,
-        kind::QUERY => statement(r)?,
+        kind::QUERY => statement(r, 0)?,
+        kind::EXECUTE_LOAD_QUERY => statement(r, LOAD_HEAD_LEN)?,
         kind::XA_PREPARE => {
             let one_phase = r.u8("one phase")? != 0;
             if one_phase {
@@ -165,12 +170,13 @@ fn content(kind: u8, mut r: Reader<'_>) -> Result<Content<'_>, Malformed> {
     })
 }
 
-fn statement(mut r: Reader<'_>) -> Result<Content<'_>, Malformed> {
+fn statement(mut r: Reader<'_>, more_head: usize) -> Result<Content<'_>, Malformed> {
     r.u32("thread id")?;
     r.u32("seconds")?;
     let length = r.u8("length of the database")?;
     r.u16("error code")?;
     let status = r.u16("length of the status")?;
+    r.bytes(more_head, "head")?;
     r.bytes(status.into(), "status")?;
     let database = r.bytes(length.into(), "database")?;
     r.u8("end of the database")?;
@@ -221,6 +227,17 @@ fn rows(kind: u8, mut r: Reader<'_>) -> Result<Rows<'_>, Malformed> {
 }
 
 impl Rows<'_> {
+    /// True if [`Rows::each`] gives all values that the rows had and have in these columns. A session may log
+    /// less than whole rows; then an update has no columns afterwards but those that it assigns.
+    pub fn shows(&self, wanted: &[usize]) -> bool {
+        let count = |image: &[u8]| {
+            let is_there = |n: &&usize| image.get(**n / 8).is_some_and(|b| b >> (**n % 8) & 1 == 1);
+            wanted.iter().filter(is_there).count()
+        };
+        let mut counts = self.images.iter().map(|image| count(image));
+        counts.next() == Some(wanted.len()) && counts.all(|n| n == 0 || n == wanted.len())
+    }
+
     /// Hands the wanted columns of each image of each row to `row`, in their order in the table. An image
     /// that does not have them all is left out: of an update the key before may be all that is there.
     pub fn each(

@@ -7,7 +7,7 @@
 
 mod leave;
 
-pub use leave::named_locks;
+pub use leave::{claims_on, named_locks};
 
 use crate::command::Rejected;
 use crate::day_window::DayWindow;

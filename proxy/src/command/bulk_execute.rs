@@ -39,6 +39,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
     let bulk = BulkExecute::decode(body, statement.params).map_err(malformed_execute)?;
     let types = types_of(statement, bulk.types)?;
     in_its_database(s, statement, async |s, plan, catalog| {
+        s.branches.note_epoch(catalog.epoch);
         let is_open = match &plan.moving {
             Some(moving) => exec::moving::may_go_on(s, moving, &plan.statement)?,
             None => true,
@@ -95,11 +96,7 @@ async fn on_one_shard(
     s.branches.may_change = plan.changes.clone();
     let done = leased::write(s, shard, (&request, Default::default()), run).await;
     s.branches.may_change = Default::default();
-    let outcome = done?.0;
-    if let (Some(moving), None) = (&plan.moving, &outcome.error) {
-        exec::moving::note_used(s, moving);
-    }
-    Ok(outcome)
+    Ok(done?.0)
 }
 
 /// What the executions come to together.

@@ -103,7 +103,14 @@ impl Change<'_> {
     ) -> Result<(), Stop> {
         let shards = self.shards_of(entry);
         let sql = String::from_utf8_lossy(run.text).into_owned();
-        let mut job = self.start_job(&sql, vec![name.clone()], &shards).await?;
+        let mut objects = vec![name.clone()];
+        for action in actions {
+            // It gets other rows, which no log names.
+            if let AlterAction::ExchangePartition(Some(other)) = action {
+                objects.push(self.table(other)?.0);
+            }
+        }
+        let mut job = self.start_job(&sql, objects, &shards).await?;
         if let Err(stop) = self.end_doubts(&mut job, name, actions).await {
             self.abandon_unless_begun(&job).await?;
             return Err(stop);

@@ -41,11 +41,6 @@ pub(crate) async fn admitted(s: &mut Session, run: Run<'_>, carry_out: impl Carr
 
 async fn on_open_tables(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
     let done = planned(s, run, carry_out).await;
-    if let Some(moving) = &run.plan.moving
-        && done.as_ref().is_ok_and(|outcome| outcome.error.is_none())
-    {
-        moving::note_used(s, moving);
-    }
     s.note_answered(run);
     done
 }
@@ -76,6 +71,15 @@ pub(crate) fn check_databases_left(s: &mut Session, run: Run<'_>) -> Result<(), 
 }
 
 async fn planned(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Done {
+    // Before anything is awaited: a switch must find the statement.
+    let waits_for_others = match &run.plan.plan {
+        // A change of structure does not wait for itself, nor for others that it excludes by its job.
+        Plan::Ddl(d) => !matches!(d.ddl, Ddl::Routine(_)),
+        // All proxies are asked first; what runs then notes its own use.
+        Plan::Local(l) => matches!(**l, Local::VirtualTables(_)),
+        _ => false,
+    };
+    let _using = (!waits_for_others).then(|| run.uses_catalog(s));
     if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary::authorize_own(s, run, refused)).await?;
     }
@@ -85,14 +89,6 @@ async fn planned(s: &mut Session, run: Run<'_>, carry_out: impl CarryOut) -> Don
         check_databases_left(s, run)?;
     }
     admit(s, run)?;
-    let waits_for_others = match &run.plan.plan {
-        // A change of structure does not wait for itself, nor for others that it excludes by its job.
-        Plan::Ddl(d) => !matches!(d.ddl, Ddl::Routine(_)),
-        // All proxies are asked first; what runs then notes its own use.
-        Plan::Local(l) => matches!(**l, Local::VirtualTables(_)),
-        _ => false,
-    };
-    let _using = (!waits_for_others).then(|| run.uses_catalog(s));
     let outer = std::mem::replace(&mut s.branches.may_change, run.plan.changes.clone());
     let mut done = carry_out(s, run).await;
     s.branches.may_change = outer;

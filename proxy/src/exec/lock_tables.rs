@@ -16,6 +16,9 @@ use wire::reply::OkPacket;
 pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Done {
     commit_all(s).await?;
     unlock_all(s).await?;
+    if run.plan.moving.is_none() {
+        s.branches.end_claims();
+    }
     let mut parts: BTreeMap<ShardId, Vec<&LockedTable>> = BTreeMap::new();
     for table in &lock.tables {
         for shard in shards_of(s, table, run)? {

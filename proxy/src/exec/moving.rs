@@ -1,8 +1,8 @@
 //! Statements on tables that are being switched to other shards wait for that, and are then planned anew.
 //!
-//! A transaction that has used such a table keeps the switch from happening, so its statements go on; and
-//! one that began before a table arrived where it is must not read it: its snapshot has a copy that was not
-//! complete.
+//! A transaction that has named such a table before it was held has a claim, for whose end the switch waits:
+//! so its statements go on, whatever locks it has on the servers. One that began before a table arrived where
+//! it is must not read it: its snapshot has a copy that was not complete.
 
 use crate::exec;
 use crate::moving::{Moving, MovingTable};
@@ -10,7 +10,9 @@ use crate::plans::CachedPlan;
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
 use catalog::Catalog;
+use catalog::reshard::claims_on;
 use errors::{MetadataError, TransactionError};
+use router::Mentions;
 use sql::{Lexed, Statement};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,27 +26,47 @@ pub(crate) struct Replanned {
 }
 
 /// True if a statement may go on at once, false if it has to wait first.
-pub(crate) fn may_go_on(s: &Session, moving: &Moving, statement: &Statement) -> Result<bool, Stop> {
+pub(crate) fn may_go_on(
+    s: &mut Session,
+    moving: &Moving,
+    statement: &Statement,
+) -> Result<bool, Stop> {
     check_snapshot(s, moving)?;
-    // Under LOCK TABLES it uses what is locked; but the next one lets go of that first.
-    let is_locked = s.branches.locked().next().is_some() && *statement != Statement::LockTables;
-    if !moving.is_held() || is_locked {
-        return Ok(true);
+    let is_open =
+        |t: &MovingTable| !t.is_held || t.job.is_some_and(|job| s.branches.has_claim(job));
+    let goes_on = moving.tables.iter().all(is_open);
+    if goes_on {
+        claim(s, moving, statement);
     }
-    // What a transaction has used, its server keeps from being switched, and with it all tables of the job.
-    let used = &s.branches.moving;
-    let keeps = |t: &MovingTable| !t.is_held || t.job.is_some_and(|job| used.contains(&job));
-    Ok(s.branches.is_begun() && moving.tables.iter().all(keeps))
+    Ok(goes_on)
 }
 
-/// Notes that a statement has used tables, which its transaction keeps where they are from now on.
-pub(crate) fn note_used(s: &mut Session, moving: &Moving) {
-    if !s.branches.is_begun() {
+/// Keeps the tables where they are for the rest of the transaction, or of LOCK TABLES. A worker that knows of a
+/// hold gives no claims, so a switch that has found none meets none later.
+fn claim(s: &mut Session, moving: &Moving, statement: &Statement) {
+    let may_last = s.branches.in_transaction()
+        || !s.client.settings.autocommit
+        || *statement == Statement::LockTables
+        || s.branches.locked().next().is_some();
+    if !may_last {
         return;
     }
     for job in moving.tables.iter().filter_map(|t| t.job) {
-        if !s.branches.moving.contains(&job) {
-            s.branches.moving.push(job);
+        if s.branches.has_claim(job) {
+            continue;
+        }
+        let (catalog, info) = (s.worker.catalog(), &s.client.info);
+        if catalog
+            .reshards
+            .get(&job)
+            .is_some_and(|r| !r.phase.is_held())
+        {
+            let name = Rc::new(Mentions::default().with(Some(&claims_on(job))));
+            let using = s
+                .worker
+                .in_use
+                .begin(catalog.epoch, info.id, info.since_ms(), &name);
+            s.branches.claims.push((job, using));
         }
     }
 }
@@ -96,6 +118,7 @@ pub(crate) async fn wait_until_open(
     s.branches.note_epoch(again.catalog.epoch);
     if let Some(moving) = &again.plan.moving {
         check_snapshot(s, moving)?;
+        claim(s, moving, &again.plan.statement);
     }
     Ok(again)
 }

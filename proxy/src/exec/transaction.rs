@@ -43,8 +43,6 @@ pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> Done {
             let kept = find_savepoint(s, name).await?;
             on_open_branches(s, async |conn| conn.rollback_to(name).await).await?;
             truncate_savepoints(s, kept + 1);
-            // Servers may let go of tables that were used since.
-            s.branches.moving.clear();
         }
         Statement::Release(name) => {
             let kept = find_savepoint(s, name).await?;
@@ -69,6 +67,7 @@ async fn begin(
     let next = next.filter(|_| !s.branches.in_transaction());
     commit_all(s).await?;
     lock_tables::unlock_all(s).await?;
+    s.branches.end_claims();
     s.branches.next = next;
     let begin = Begin {
         snapshot: snapshot || s.client.transactions.consistent_read,
@@ -138,7 +137,6 @@ pub(crate) async fn back_to_savepoint(s: &mut Session, name: &str) -> Result<(),
     let kept = find_savepoint(s, name).await?;
     on_open_branches(s, async |conn| conn.rollback_to(name).await).await?;
     truncate_savepoints(s, kept);
-    s.branches.moving.clear();
     Ok(())
 }
 

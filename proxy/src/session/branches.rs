@@ -9,6 +9,7 @@ use super::stop::{Stop, without_account};
 use super::transaction::Transaction;
 use crate::plans::MayChange;
 use crate::worker::Worker;
+use crate::worker::in_use::Using;
 use crate::worker::lock_waits::{self, Watch};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
@@ -40,8 +41,8 @@ pub(crate) struct Branches {
     pub calls: Rc<ShardCalls>,
     /// The catalog's epoch when the open transaction began on a server, or that of the next one.
     pub began: u64,
-    /// Redistributions whose tables it has used.
-    pub moving: Vec<JobId>,
+    /// Redistributions whose tables it has named: none of them switches while it is here.
+    pub claims: Vec<(JobId, Using)>,
     /// Bytes of the images that are kept of them.
     pub kept_bytes: u64,
     /// Bytes of an image of a row that the running statement changes, if images are kept.
@@ -86,7 +87,6 @@ impl Branches {
     pub(crate) fn note_epoch(&mut self, epoch: u64) {
         if !self.is_begun() {
             self.began = epoch;
-            self.moving.clear();
         }
     }
 

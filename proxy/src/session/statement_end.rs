@@ -34,6 +34,7 @@ impl Session {
         self.client.statement_time.take();
         // A statement that was cut off has left it.
         self.branches.move_watch = None;
+        self.branches.end_claims();
         self.publish();
         self.record(&done);
         match done {

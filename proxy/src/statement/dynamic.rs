@@ -167,13 +167,7 @@ pub(super) async fn execute_prepared(s: &mut Session, run: Run<'_>) -> Done {
         traits.sets_last_insert_id |= plan.traits.sets_last_insert_id;
     }
     let request = leased::request(s, run);
-    let done = leased::run_request(s, shard, (request, None, traits), run).await?;
-    if let Some((_, plan)) = &used
-        && let (Some(moving), None) = (&plan.moving, &done.error)
-    {
-        moving::note_used(s, moving);
-    }
-    Ok(done)
+    leased::run_request(s, shard, (request, None, traits), run).await
 }
 
 /// A prepared text means what its names mean now, and needs rights that its user has now: the table that it
@@ -202,6 +196,7 @@ async fn still_there(
         plan: &plan,
         ..run
     };
+    let using = run.uses_catalog(s);
     if known.epoch != catalog.epoch {
         if home_of(s, &plan, text, &lexed, run)? != Some(shard) {
             return Err(PrepareError::NeedsPrepare.into());
@@ -213,7 +208,6 @@ async fn still_there(
     if plan.traits.runs_statements {
         call::check(s, shard, (text, &lexed.tokens)).await?;
     }
-    let using = run.uses_catalog(s);
     Ok(Some((using, plan)))
 }
 

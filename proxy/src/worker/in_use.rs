@@ -9,7 +9,7 @@ use router::Mentions;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// A statement that runs, or a cursor that one left open.
+/// A statement that runs, a cursor that one left open, or a transaction's claim on tables that move.
 #[derive(Debug)]
 struct Use {
     epoch: u64,

@@ -1,6 +1,7 @@
 //! A shard leaves the cluster once nothing is there any more that the others do not have.
 
 use super::{Goal, Moved, NewReshard, ReshardLimits, ReshardPhase};
+use crate::JobId;
 use crate::command::Rejected;
 use crate::model::{Catalog, Placement, ShardId, Table, TableName};
 use crate::record::PlacementRecord;
@@ -19,6 +20,11 @@ const LOCK_FUNCTIONS: [&str; 4] = [
 /// Stands for the named locks among tables that statements may use: names without a database.
 pub fn named_locks() -> impl Iterator<Item = TableName> {
     LOCK_FUNCTIONS.iter().map(|f| TableName::new("", *f))
+}
+
+/// What a transaction that has a claim on the tables of a job counts as using, for the barrier between proxies.
+pub fn claims_on(job: JobId) -> TableName {
+    TableName::new("", format!("claims on redistribution {}", job.0))
 }
 
 fn invalid(why: String) -> Rejected {
