@@ -43,8 +43,8 @@ pub(crate) struct Shared {
     pub places: Places,
     /// The serving copies are renamed away: rows are read there.
     pub is_away: Cell<bool>,
-    /// Rows may have been changed or dropped on their way since the last comparison began, and it is not known
-    /// which: there is no switch before another one.
+    /// Rows may have been changed or dropped on their way since the last comparison began, and it is not
+    /// known which: there is no switch before another one.
     pub is_suspect: Cell<bool>,
     /// No new stretch is begun.
     pub is_paused: Cell<bool>,

@@ -241,8 +241,8 @@ pub(crate) async fn wait_for_epoch(
     reached.map_err(|e| Trouble::new(e.to_string()))
 }
 
-/// No session has a claim on the tables any more, by which its statements go on while they are held. The locks
-/// of the servers do not show these: a statement may name a table and lock none.
+/// No session has a claim on the tables any more, by which its statements go on while they are held. The
+/// locks of the servers do not show these: a statement may name a table and lock none.
 pub(crate) async fn wait_for_claims(
     (servers, peers): (&Servers, &Peers),
     epoch: u64,

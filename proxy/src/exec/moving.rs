@@ -41,8 +41,8 @@ pub(crate) fn may_go_on(
     Ok(goes_on)
 }
 
-/// Keeps the tables where they are for the rest of the transaction, or of LOCK TABLES. A worker that knows of a
-/// hold gives no claims, so a switch that has found none meets none later.
+/// Keeps the tables where they are for the rest of the transaction, or of LOCK TABLES. A worker that knows
+/// of a hold gives no claims, so a switch that has found none meets none later.
 fn claim(s: &mut Session, moving: &Moving, statement: &Statement) {
     let may_last = s.branches.in_transaction()
         || !s.client.settings.autocommit

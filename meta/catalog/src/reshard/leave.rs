@@ -22,7 +22,7 @@ pub fn named_locks() -> impl Iterator<Item = TableName> {
     LOCK_FUNCTIONS.iter().map(|f| TableName::new("", *f))
 }
 
-/// What a transaction that has a claim on the tables of a job counts as using, for the barrier between proxies.
+/// Stands for the claims of transactions on the tables of a job among tables that statements may use.
 pub fn claims_on(job: JobId) -> TableName {
     TableName::new("", format!("claims on redistribution {}", job.0))
 }
