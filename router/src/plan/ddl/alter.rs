@@ -68,7 +68,10 @@ pub fn check_alter(
 /// what that makes of it.
 fn is_redefined(name: &str, actions: &[AlterAction]) -> bool {
     let names = |a: &&AlterAction| matches!(a, AlterAction::Column(c) if c.is_name(name));
-    let redefines = |a: &AlterAction| matches!(a, AlterAction::Redefined { column, .. } if column.is_name(name));
+    let redefines = |a: &AlterAction| match a {
+        AlterAction::Redefined { column, .. } => column.is_name(name),
+        _ => false,
+    };
     actions.iter().filter(names).count() == 1 && actions.iter().any(redefines)
 }
 
