@@ -389,17 +389,13 @@ fn together(write: &Write, answers: &[ServerAnswer]) -> OkPacket {
         };
         out.affected_rows = out.affected_rows.saturating_add(ok.affected_rows);
     }
-    // A server says the id of the last row.
-    let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
     let said = answers
-        .get(has_last_row.unwrap_or(0))
+        .first()
         .and_then(|a| a.ok.as_ref())
         .map(|ok| ok.last_insert_id);
     out.last_insert_id = match write.insert_id.filter(|_| out.affected_rows > 0) {
         Some(id) => id,
-        None => said
-            .filter(|_| write.replicated || has_last_row.is_some())
-            .unwrap_or(0),
+        None => said.filter(|_| write.replicated).unwrap_or(0),
     };
     out
 }
