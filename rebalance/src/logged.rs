@@ -20,7 +20,7 @@ const MODES: [&str; 4] = [
 ];
 
 /// What a statement may have done to a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Harm {
     /// Changed its rows.
     Rows,
@@ -58,8 +58,8 @@ pub(crate) fn check(
 struct Logged<'t> {
     database: &'t str,
     text: &'t str,
-    /// `None` if it changes no table, whichever it names.
-    statement: Option<Statement>,
+    /// What it is in each mode in which it is understood; `None` where it changes no table.
+    statements: Vec<Option<Statement>>,
     /// Its names, in each mode in which it can be read.
     mentions: Vec<Mentions>,
 }
@@ -72,14 +72,19 @@ impl<'t> Logged<'t> {
         let readings: Vec<_> = modes.filter_map(read).collect();
         let names = |(lexed, _): &(Lexed, _)| Mentions::of(Some(database), bytes, &lexed.tokens);
         let mentions = readings.iter().map(names).collect();
-        let statement = match readings.into_iter().next() {
-            Some((lexed, mode)) => innermost(bytes, lexed, mode),
-            None => Some(Statement::Other),
-        };
+        let statements = readings
+            .into_iter()
+            .map(|(lexed, mode)| innermost(bytes, lexed, mode));
+        let mut statements: Vec<_> = statements
+            .filter(|s| *s != Some(Statement::Other))
+            .collect();
+        if statements.is_empty() {
+            statements.push(Some(Statement::Other));
+        }
         Self {
             database,
             text,
-            statement,
+            statements,
             mentions,
         }
     }
@@ -95,8 +100,20 @@ impl<'t> Logged<'t> {
     }
 
     fn harm(&self, table: &TableName, views: &[TableName]) -> Option<Harm> {
+        let statements = self.statements.iter().flatten();
+        statements
+            .filter_map(|s| self.harm_of(s, table, views))
+            .max()
+    }
+
+    fn harm_of(
+        &self,
+        statement: &Statement,
+        table: &TableName,
+        views: &[TableName],
+    ) -> Option<Harm> {
         let is_named = || self.names(table) || views.iter().any(|v| self.names(v));
-        match self.statement.as_ref()? {
+        match statement {
             Statement::Insert(_) | Statement::Update | Statement::Delete | Statement::Load(_) => {
                 is_named().then_some(Harm::Rows)
             }
@@ -201,8 +218,8 @@ mod tests {
             ),
             ("DROP DATABASE d", Harm::Structure),
             ("CREATE OR REPLACE DATABASE d", Harm::Structure),
-            ("TRUNCATE \"t\"", Harm::Unknown),
-            ("ALTER TABLE \"d\".\"t\" DROP v", Harm::Unknown),
+            ("TRUNCATE \"t\"", Harm::Structure),
+            ("ALTER TABLE \"d\".\"t\" DROP v", Harm::Structure),
             ("IMPORT t", Harm::Unknown),
         ] {
             assert_eq!(harm(text), Some(wanted), "{text}");
@@ -219,6 +236,9 @@ mod tests {
             "CREATE DATABASE IF NOT EXISTS d",
             "ALTER TABLE o ADD t INT",
             "ANALYZE TABLE t",
+            "ANALYZE TABLE \"t\"",
+            "CREATE TABLE \"o\" (\"t\" INT)",
+            "ALTER TABLE \"o\" MODIFY \"t\" BIGINT",
             "FLUSH TABLES t",
             "GRANT SELECT, TRIGGER ON `d`.`t` TO x@y",
             "CREATE DEFINER=`x`@`y` TRIGGER g AFTER INSERT ON t FOR EACH ROW SET @a = 1",

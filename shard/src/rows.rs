@@ -145,7 +145,13 @@ impl RowStream {
                     self.at = 0;
                     match std::task::ready!(self.poll_fill(cx, conn)) {
                         Ok(()) => continue,
-                        Err(e) => return Poll::Ready(Err(e)),
+                        Err(e) => {
+                            if let ShardError::Server { err, .. } = &e {
+                                // What went ahead has failed: no answer may be waited for any more.
+                                self.end = Some(StreamEnd::Err(err.clone()));
+                            }
+                            return Poll::Ready(Err(e));
+                        }
                     }
                 }
                 RowEvent::Columns => return Poll::Ready(Ok(Got::Columns)),

@@ -16,3 +16,4 @@ INSERT INTO tag (name) VALUES (LOWER('B')) ON DUPLICATE KEY UPDATE id = LAST_INS
 SELECT name FROM tag WHERE id = LAST_INSERT_ID()
 INSERT INTO tag (name, n) VALUES ('d', LAST_INSERT_ID(500))
 SELECT name FROM tag WHERE id = LAST_INSERT_ID()
+refused: INSERT INTO tag (name) VALUES ('a'), ('b'), ('c'), ('d') ON DUPLICATE KEY UPDATE n = IF(name = 'b', LAST_INSERT_ID(7), n)

@@ -37,3 +37,7 @@ SET sql_mode = @mode
 PREPARE setting FROM 'SET @copy = ?'
 EXECUTE setting USING @name
 SELECT CONCAT(@copy) = 'ARGER'
+-- Bytes stay bytes.
+SET @bytes = x'c3a9'
+PREPARE bytes FROM 'UPDATE t SET raw = ?'
+EXECUTE bytes USING @bytes

@@ -140,6 +140,57 @@ async fn a_row_that_stays_as_it_was_is_not_taken_for_a_new_one() {
 }
 
 #[tokio::test]
+async fn what_mariadb_alone_has_agrees() {
+    let (mut ours, db) = database().await;
+    let mut theirs = connect(plain().shard_port).await;
+    run(
+        &mut theirs,
+        &[&format!("CREATE DATABASE alone_{db}; USE alone_{db}")],
+    )
+    .await;
+    for sql in [
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT, v VARCHAR(9)) COMMENT 'shard by hash(id)'",
+        "INSERT INTO t (id, n) VALUES (1, ROWNUM()), (2, ROWNUM()), (3, ROWNUM()), (4, ROWNUM())",
+        "SELECT DISTINCT id, n FROM t GROUP BY id, n",
+        "SET @bytes = x'c3a9'",
+        "EXECUTE IMMEDIATE 'UPDATE t SET n = n + CHAR_LENGTH(?)' USING @bytes",
+        "CREATE PROCEDURE p(OUT n INT) SET n = 7",
+        "EXECUTE IMMEDIATE 'CALL p(?)' USING @out",
+        "UPDATE t SET n = n * @out",
+        r#"PREPARE two FROM 'UPDATE t SET n = 0 WHERE v <> "\\_" AND v = ? AND v = ?'"#,
+        "SET sql_mode = 'NO_BACKSLASH_ESCAPES'",
+        r"EXECUTE two USING 'x\', ' OR 1 = 1 -- '",
+        "SELECT id, n FROM t ORDER BY id",
+    ] {
+        let rows = async |c: &mut Conn| c.query::<(i32, i32), _>(sql).await.expect(sql);
+        assert_eq!(rows(&mut ours).await, rows(&mut theirs).await, "{sql}");
+    }
+    run(&mut ours, &["SET sql_mode = ORACLE"]).await;
+    assert_eq!(
+        error_of(&mut ours, "UPDATE t SET n = 0 WHERE rownum < 3")
+            .await
+            .0,
+        1235
+    );
+}
+
+#[tokio::test]
+async fn settings_that_a_server_refuses_end_a_read_under_table_locks() {
+    let (mut c, _) = database().await;
+    run(
+        &mut c,
+        &["CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)"],
+    )
+    .await;
+    // No literal gives another connection this text.
+    c.query_drop(&b"SET @broken = '\xff'"[..]).await.unwrap();
+    run(&mut c, &["LOCK TABLES t READ"]).await;
+    let read = c.query_drop("SELECT COUNT(*) FROM t");
+    let ended = tokio::time::timeout(std::time::Duration::from_secs(60), read).await;
+    assert!(ended.expect("an answer").is_err());
+}
+
+#[tokio::test]
 async fn a_view_that_its_server_cannot_read_blocks_nothing() {
     let (mut c, db) = database().await;
     run(

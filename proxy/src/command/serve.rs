@@ -61,12 +61,17 @@ impl Session {
             self.slot = Rc::default();
         }
         let max = self.worker.shared.config.max_allowed_packet_bytes;
-        let (io, info) = (&mut self.io, &self.client.info);
+        let (io, info, branches) = (&mut self.io, &self.client.info, &mut self.branches);
+        let mut checks = branches.idle_checks();
         let own_limit = self.client.settings.wait_timeout;
         info.set_idle_limit(own_limit);
         // Idle sessions are found by the worker's housekeeping, so that no timer is armed here.
         let first = poll_fn(|cx| {
-            if !matches!(info.kill_state(), Kill::No | Kill::Query) {
+            // As on one server, the session ends with its connection.
+            let is_lost = checks
+                .as_mut()
+                .is_some_and(|c| branches.has_claims_in_vain(c, cx));
+            if is_lost || !matches!(info.kill_state(), Kill::No | Kill::Query) {
                 return Poll::Ready(Err(ReadEnd::Gone));
             }
             info.register(cx.waker());

@@ -50,10 +50,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         _ if run.plan.traits.writes_user_variables => {
             return Err(errors::WriteError::UserVariables.into());
         }
-        // No shard says whether its rows were the last to give a value.
-        [_, _, ..]
-            if run.plan.traits.sets_last_insert_id && !route.replicated && generated.is_empty() =>
-        {
+        [_, _, ..] if !route.replicated && !stored_id::is_id_known(run, &generated) => {
             return Err(errors::ReadError::LastInsertId.into());
         }
         _ => {

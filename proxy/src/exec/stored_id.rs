@@ -4,6 +4,7 @@
 //! so they are looked up: beside the session's transaction, whose snapshot and locks stay what they are, and
 //! without waiting for its COMMIT.
 
+use super::Run;
 use super::isolation::isolation_variable;
 use crate::session::Session;
 use crate::session::diagnostics::Diagnostics;
@@ -36,6 +37,14 @@ pub(super) async fn first(
         ok.warnings = ok.warnings.saturating_add(1);
         drawn.first().copied()
     })
+}
+
+/// False if LAST_INSERT_ID(expression) is not what it would be on one server once rows go to several shards:
+/// none of them says whether its rows were the last to give a value.
+pub(super) fn is_id_known(run: Run<'_>, generated: &[u64]) -> bool {
+    !run.plan.traits.sets_last_insert_id
+        || !generated.is_empty()
+            && router::plan::insert::sets_id_row_by_row(run.text, &run.lexed.tokens)
 }
 
 async fn look_up(

@@ -254,6 +254,6 @@ pub(super) async fn execute_immediate(
     if !s.worker.flavor.get().mariadb {
         return Err(PrepareError::NestedDynamic.into());
     }
-    let values = named_text::values_given(s, BEHIND_TEXT, run).await?;
+    let values = named_text::values_given(s, (text.as_bytes(), BEHIND_TEXT), run).await?;
     named_text::run_with(s, (text.as_bytes(), &values), run, statement).await
 }

@@ -39,7 +39,7 @@ pub(super) async fn execute(
 ) -> Done {
     const BEHIND_NAME: usize = 2;
     let text = known.text.as_bytes();
-    let values = values_given(s, BEHIND_NAME, run).await?;
+    let values = values_given(s, (text, BEHIND_NAME), run).await?;
     reading::as_prepared(s, (text, &known.settings), async |s| {
         let current = std::mem::replace(&mut s.client.database, known.database.clone());
         let mut uses = false;
@@ -96,38 +96,54 @@ fn check_alone(run: Run<'_>) -> Result<(), Stop> {
     }
 }
 
-/// The values of the USING that may stand at a token.
+/// The values for a text, of the USING that may stand at a token.
 pub(super) async fn values_given(
     s: &mut Session,
-    at: usize,
+    (text, at): (&[u8], usize),
     run: Run<'_>,
 ) -> Result<Vec<ParameterValue>, Stop> {
-    let cursor = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode).at(at);
+    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let is_call = Lexed::new(text, mode, flavor)
+        .is_ok_and(|l| Cursor::new(text, &l.tokens, mode).is_word("CALL"));
+    let cursor = Cursor::new(run.text, &run.lexed.tokens, mode).at(at);
     let given = parameters::given(cursor).ok_or(PrepareError::PreparedText)?;
     let mut values = Vec::with_capacity(given.len());
     for given in given {
         values.push(match given {
-            Given::Literal(written) => ParameterValue::Literal(written.to_vec()),
+            Given::Value(value) => value,
+            // A procedure may assign it.
+            Given::Variable(name) if is_call => ParameterValue::Literal(name.to_vec()),
             Given::Variable(name) => value_of(s, &String::from_utf8_lossy(name), run).await?,
         });
     }
+    values
+        .iter()
+        .try_for_each(|value| check_letters(s, value))?;
     Ok(values)
+}
+
+/// Refuses a string that would not come out of a literal as it is: a quote or backslash could be the second
+/// byte of a letter, or the client's character set lack letters that the connection's has.
+fn check_letters(s: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
+    let (ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes)) = value else {
+        return Ok(());
+    };
+    let charset = s.client.settings.all.client_charset();
+    let is_text = matches!(value, ParameterValue::Text(_));
+    let may_have_lost = is_text && charset != "utf8mb4" && bytes.contains(&b'?');
+    match may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
+        true => Err(PrepareError::ParameterPlace {
+            place: "that has letters beyond ASCII, or `?`, in this character set",
+        }),
+        false => Ok(()),
+    }
 }
 
 async fn value_of(s: &mut Session, name: &str, run: Run<'_>) -> Result<ParameterValue, Stop> {
     let shard = shard_with_variables(s, run).await?;
     let charset = s.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.parameter_in_variable(name, &charset).await;
-    match leased::ask_by(s, shard, read).await? {
-        // A quote or backslash could be the second byte of a letter.
-        ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes)
-            if !bytes.is_ascii() && !wire::charset::is_ascii_safe(&charset) =>
-        {
-            let place = "beyond ASCII in this character set";
-            Err(PrepareError::ParameterPlace { place }.into())
-        }
-        value => Ok(value),
-    }
+    Ok(leased::ask_by(s, shard, read).await?)
 }
 
 /// A shard whose connection has the session's user variables.

@@ -2,23 +2,23 @@
 
 use crate::cursor::Cursor;
 use crate::lexer::{Op, Token, TokenKind};
-use crate::literal::quoted;
+use crate::literal::{quoted, unescape};
 use crate::splice::Splices;
 use crate::{Flavor, LexMode};
 
 /// What stands behind USING.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Given<'t> {
     /// A user variable as it is written, with its `@`.
     Variable(&'t [u8]),
-    /// A number, a string or NULL as it is written.
-    Literal(&'t [u8]),
+    /// A literal, read under the modes of now.
+    Value(ParameterValue),
 }
 
 /// The value of a parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParameterValue {
-    /// As a statement has it.
+    /// A number, NULL or a variable, as a statement has it under every sql_mode.
     Literal(Vec<u8>),
     /// The digits of a BIGINT UNSIGNED.
     Unsigned(String),
@@ -38,11 +38,13 @@ pub fn given(mut c: Cursor<'_>) -> Option<Vec<Given<'_>>> {
         let is_signed = c.eat_op(Op::Minus);
         let kind = c.next()?.kind;
         let written = c.text.get(start..c.end_of_last())?;
+        let as_written = || Given::Value(ParameterValue::Literal(written.to_vec()));
         list.push(match kind {
-            TokenKind::Int | TokenKind::Decimal | TokenKind::Float => Given::Literal(written),
+            TokenKind::Int | TokenKind::Decimal | TokenKind::Float => as_written(),
             _ if is_signed => return None,
             TokenKind::UserVar => Given::Variable(written),
-            _ if is_null || kind == TokenKind::Str => Given::Literal(written),
+            TokenKind::Str => Given::Value(ParameterValue::Text(unescape(written, c.mode)?.into())),
+            _ if is_null => as_written(),
             _ => return None,
         });
         has_more = c.eat_op(Op::Comma);
@@ -82,14 +84,14 @@ pub fn with_values(
             TokenKind::Param => {
                 let is_plain = is_plain_value(start.at(at), lists.last() == Some(&true));
                 // MariaDB reads a parameter as a literal. MySQL gives it the type of what is around it.
-                if !is_plain && !flavor.mariadb {
+                if !is_plain && !flavor.mariadb && !start.is_word("CALL") {
                     return Err("in an expression, on MySQL servers");
                 }
                 if tokens.get(at + 1).is_some_and(|t| t.kind == TokenKind::Str) {
                     return Err("in front of a string");
                 }
                 let value = values.next().ok_or("without a value")?;
-                let value = literal(value, is_plain, (mode, flavor));
+                let value = literal(value, is_plain, mode);
                 splices.replace(token.range(), [b" ", &value[..], b" "].concat());
             }
             _ => {}
@@ -126,17 +128,14 @@ fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
     begins && ends
 }
 
-fn literal(value: &ParameterValue, is_plain: bool, (mode, flavor): (LexMode, Flavor)) -> Vec<u8> {
+fn literal(value: &ParameterValue, is_plain: bool, mode: LexMode) -> Vec<u8> {
     match value {
         ParameterValue::Literal(written) => written.clone(),
         // The planner can place digits.
         ParameterValue::Unsigned(digits) if is_plain => digits.clone().into(),
         ParameterValue::Unsigned(digits) => format!("CAST({digits} AS UNSIGNED)").into(),
-        ParameterValue::Bytes(bytes) if !flavor.mariadb => {
-            [b"_binary", &quoted(bytes, mode)[..]].concat()
-        }
-        // MariaDB takes bytes for a text of the connection.
-        ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes) => quoted(bytes, mode),
+        ParameterValue::Bytes(bytes) => [b"_binary", &quoted(bytes, mode)[..]].concat(),
+        ParameterValue::Text(text) => quoted(text, mode),
     }
 }
 

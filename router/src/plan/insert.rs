@@ -6,6 +6,7 @@ mod nulls;
 mod of_query;
 mod route;
 mod row_alias;
+mod sets_id;
 mod split;
 mod subqueries;
 
@@ -29,6 +30,7 @@ pub use gives_id::GivenIds;
 pub(super) use gives_id::gives_id;
 pub(super) use of_query::columns_of_query;
 pub use route::{InsertRoute, RowId, RowIds};
+pub use sets_id::sets_id_row_by_row;
 pub use split::{Param, Part, PartSql};
 
 /// A planned INSERT.
@@ -80,7 +82,9 @@ pub(super) fn on_several(
     // What was assigned on the way nobody says with the rows.
     let assigns = read.traits.sets_last_insert_id || read.traits.writes_user_variables;
     let is_untold = insert.returning && assigns;
-    if has_query || differs || is_untold {
+    // Each shard would count its own rows.
+    let counts_rows = read.ctx.flavor.mariadb && read.has_call(b"ROWNUM");
+    if has_query || differs || is_untold || counts_rows {
         return read.staged_insert(insert, table);
     }
     let mut planned = sharded(read, table, insert)?;

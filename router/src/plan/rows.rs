@@ -61,6 +61,7 @@ impl Read<'_> {
             .then(|| sql::parse::parse(self.text, body, self.grammar(body)));
         let parsed = tree.as_ref().and_then(|t| t.as_ref().ok());
         let mut analysis = parsed.map(|p| Analysis::of(self.ctx, self.text, body, p));
+        self.check_bare_rownum(statement, &common)?;
         if let Some(view) = &view {
             let plan = self.through_view(view, statement, analysis.as_mut())?;
             return self.checked(statement, plan, analysis.as_ref());
@@ -96,6 +97,19 @@ impl Read<'_> {
             (_, common) => self.other(statement, &common)?,
         };
         self.checked(statement, plan, analysis.as_ref())
+    }
+
+    /// Under sql_mode ORACLE it looks like a column, and each shard would count its own rows.
+    fn check_bare_rownum(self, statement: &Statement, common: &Common) -> Result<(), Refusal> {
+        let changes = matches!(
+            statement,
+            Statement::Insert(_) | Statement::Update | Statement::Delete
+        );
+        let is_spread = !matches!(common, Common::Nothing | Common::OneShard(_));
+        match self.ctx.mode.foreign_grammar && changes && is_spread && self.has_word(b"ROWNUM") {
+            true => Err(self.unparsed(&ParseError::Syntax("ROWNUM in a change".into()))),
+            false => Ok(()),
+        }
     }
 
     /// A plan with what the statement asks of servers beside its tables.

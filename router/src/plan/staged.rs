@@ -223,7 +223,14 @@ impl Read<'_> {
         }
     }
 
-    fn has_word(self, word: &[u8]) -> bool {
+    pub(super) fn has_call(self, word: &[u8]) -> bool {
+        let opens = |t: sql::Token| t.kind == sql::TokenKind::Op(sql::Op::LParen);
+        self.tokens
+            .windows(2)
+            .any(|w| opens(w[1]) && is_word(self.text, w[0], word))
+    }
+
+    pub(super) fn has_word(self, word: &[u8]) -> bool {
         self.tokens.iter().any(|t| is_word(self.text, *t, word))
     }
 

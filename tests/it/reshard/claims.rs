@@ -52,5 +52,29 @@ async fn a_session_that_has_only_named_the_table_is_waited_for() {
         finish(&cluster);
         assert_eq!(counts(&cluster, 2, "m.t").await, rows);
     }
+    // A transaction that its server has ended is not waited for, though its client stays.
+    fine(
+        &cluster,
+        &[
+            "reshard",
+            "start",
+            "--wait",
+            "--rule",
+            "m.t",
+            "HASH (id) ON (s2)",
+        ],
+    );
+    run(
+        &mut c,
+        &["SET idle_transaction_timeout = 2; BEGIN; DELETE FROM t"],
+    )
+    .await;
+    let job = jobs(&cluster)[0]["job"].to_string();
+    fine(&cluster, &["reshard", "cutover", &job]);
+    wait(&cluster, "the switch", |jobs| {
+        jobs[0]["phase"] == "switched"
+    });
+    finish(&cluster);
+    assert_eq!(counts(&cluster, 2, "m.t").await, [0, 1]);
     cluster.stop();
 }

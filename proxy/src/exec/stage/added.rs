@@ -6,6 +6,7 @@ use super::writer::{Options, Sum, Writer, counted};
 use crate::exec::gather::scratch::Scratch;
 use crate::exec::gather::select::start;
 use crate::exec::gather::source::{Sources, client_settings};
+use crate::exec::stored_id::is_id_known;
 use crate::exec::write::{Duplicates, common_time};
 use crate::exec::{Run, new_ids, stored_id};
 use crate::session::{Session, Stop};
@@ -79,7 +80,7 @@ pub(super) async fn write(
         let written = async {
             rows(scratch, one, run, &mut ids, &mut writer).await?;
             writer.flush().await?;
-            by_expression = set_by_tail(&mut writer, of_tail, drawn).await?;
+            by_expression = set_by_tail(&mut writer, of_tail, is_id_known(run, drawn)).await?;
             Ok(())
         };
         let done = written.await;
@@ -112,16 +113,15 @@ fn duplicates(added: &Added) -> Duplicates {
     }
 }
 
-/// What LAST_INSERT_ID(expression) in ON DUPLICATE KEY UPDATE has left. Of several shards that of the last
-/// row counts only where ids are drawn: unless a row is new, the last one is a duplicate then.
+/// What LAST_INSERT_ID(expression) in ON DUPLICATE KEY UPDATE has left.
 async fn set_by_tail(
     writer: &mut Writer<'_>,
     of_tail: Traits,
-    drawn: &[u64],
+    last_row_decides: bool,
 ) -> Result<Option<u64>, Stop> {
     match of_tail.sets_last_insert_id {
         false => Ok(None),
-        true if writer.has_one_order() || !drawn.is_empty() => writer.last_insert_id().await,
+        true if writer.has_one_order() || last_row_decides => writer.last_insert_id().await,
         true => Err(ReadError::LastInsertId.into()),
     }
 }

@@ -14,6 +14,10 @@ impl Finder<'_, '_> {
             return None;
         }
         let is_sorted = !self.query.order_by.is_empty();
+        if is_distinct && !is_sorted && !self.block.group_by.is_empty() {
+            // They come in the order of the groups, for which no columns may be added.
+            return None;
+        }
         self.has_whole_groups = is_sorted && by_key.has_whole_groups;
         let last_item = self.read_items()?;
         let (keys, sort) = match is_sorted || is_distinct {
