@@ -1,6 +1,7 @@
 //! The definition of a temporary table that stands in for a real one: same name, columns, keys and
 //! collations, so that a statement on it means and shows the same.
 
+use catalog::SameName;
 use sql::cursor::Cursor;
 use sql::ident::{quote_name, quote_qualified, spelling_of};
 use sql::splice::excerpt;
@@ -230,8 +231,9 @@ impl Definition<'_> {
         first.is_some_and(|t| t.kind != TokenKind::Word)
     }
 
-    /// Columns that stay: those that are used, and those that share a key with one, so that columns show the
-    /// same flags. The primary key stays in any case: rows then have their usual order.
+    /// Columns that stay: those that are used, those that their defaults name, and those that share a key
+    /// with one, so that columns show the same flags. The primary key stays in any case: rows then have
+    /// their usual order.
     fn kept(&self, items: &[Range<usize>], keeps: impl Fn(&str) -> bool) -> BTreeSet<String> {
         let columns = items.iter().filter(|i| self.is_column(i));
         let columns: Vec<String> = columns.filter_map(|i| self.name(i.start)).collect();
@@ -263,11 +265,28 @@ impl Definition<'_> {
                     kept.extend(names.iter().cloned());
                 }
             }
+            for item in items.iter().filter(|i| self.is_column(i)) {
+                if self
+                    .name(item.start)
+                    .is_some_and(|name| kept.contains(&name))
+                {
+                    kept.extend(self.named_by_default(item, &columns));
+                }
+            }
             if kept.len() == before {
                 break;
             }
         }
         kept
+    }
+
+    /// Those of the columns that the default of one may be computed from.
+    fn named_by_default(&self, item: &Range<usize>, columns: &[String]) -> Vec<String> {
+        let behind = item.clone().skip_while(|t| !self.is_word(*t, "DEFAULT"));
+        let quoted = behind.filter(|t| self.tokens[*t].kind == TokenKind::QuotedName);
+        let names: Vec<String> = quoted.filter_map(|t| self.name(t)).collect();
+        let is_named = |c: &&String| names.iter().any(|n| n.is_name(c));
+        columns.iter().filter(is_named).cloned().collect()
     }
 
     pub(crate) fn is_plain_key(&self, item: &Range<usize>) -> bool {

@@ -31,3 +31,7 @@ refused: ALTER IGNORE TABLE words ADD PRIMARY KEY (k)
 ALTER TABLE words CHANGE k k VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'x' AFTER n, ADD note TEXT COLLATE latin1_bin
 INSERT INTO words (n, k) VALUES (4, 'longer'), (5, DEFAULT)
 SELECT n, k FROM words WHERE k IN ('A', 'longer', 'x') ORDER BY n
+-- A default may name a column that the statement does not.
+CREATE TABLE follows (id INT NOT NULL PRIMARY KEY, a INT, b INT DEFAULT (a + 1)) COMMENT 'shard by hash(id)'
+INSERT INTO follows (id, a) VALUES (1, 1), (2, 2), (3, 3)
+SELECT b, ROW_NUMBER() OVER (ORDER BY b) FROM follows ORDER BY b
