@@ -67,11 +67,13 @@ impl Session {
         info.set_idle_limit(own_limit);
         // Idle sessions are found by the worker's housekeeping, so that no timer is armed here.
         let first = poll_fn(|cx| {
-            // As on one server, the session ends with its connection.
-            let is_lost = checks
-                .as_mut()
-                .is_some_and(|c| branches.has_claims_in_vain(c, cx));
-            if is_lost || !matches!(info.kill_state(), Kill::No | Kill::Query) {
+            if let Some(checks) = &mut checks {
+                branches.end_claims_in_vain(checks, cx);
+                if branches.claims.is_empty() {
+                    info.keeps_none();
+                }
+            }
+            if !matches!(info.kill_state(), Kill::No | Kill::Query) {
                 return Poll::Ready(Err(ReadEnd::Gone));
             }
             info.register(cx.waker());

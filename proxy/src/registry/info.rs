@@ -175,6 +175,11 @@ impl SessionInfo {
         }
     }
 
+    /// Notes that no redistribution is kept from switching any more.
+    pub(crate) fn keeps_none(&self) {
+        self.keeps.store(0, Ordering::Relaxed);
+    }
+
     /// True if a transaction was open when the last statement ended.
     pub fn in_transaction(&self) -> bool {
         self.in_transaction.load(Ordering::Relaxed)

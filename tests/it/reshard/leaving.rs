@@ -60,7 +60,12 @@ async fn sees_its_own_writes(port: u16, id: u32, stop: Arc<AtomicBool>) -> u32 {
             assert_eq!(seen, Some(n.to_string()));
             done += u32::from(c.query_drop("COMMIT").await.is_ok());
         }
-        let _ = c.query_drop("ROLLBACK").await;
+        let ended = c.query_drop("ROLLBACK").await;
+        // On a closed connection this loop would never give way.
+        assert!(
+            matches!(ended, Ok(()) | Err(mysql_async::Error::Server(_))),
+            "{ended:?}"
+        );
     }
     done
 }

@@ -191,8 +191,10 @@ fn redefined(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
     let verb = c.eat_one(&["MODIFY", "CHANGE"])?;
     c.eat("COLUMN");
     c.eat_all(&["IF", "EXISTS"]);
-    let column = column_name(&mut c)?;
-    let keeps_name = verb == "MODIFY" || column_name(&mut c)?.eq_ignore_ascii_case(&column);
+    // With the name of its table it could not be tried on another.
+    let mut plain_name = || c.spelling().filter(|_| !c.is_op(Op::Dot));
+    let column = plain_name()?;
+    let keeps_name = verb == "MODIFY" || plain_name()?.eq_ignore_ascii_case(&column);
     keeps_name.then_some(AlterAction::Redefined { column, tokens })
 }
 
