@@ -65,7 +65,7 @@ area! {
     /// Rows are where the key says, in its old type.
     KeyColumn { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ALTER TABLE {table}: {column} belongs to the sharding key, and where rows are depends on it. \
-         MODIFY may keep its type or, without triggers, make an integer, CHAR, VARCHAR or VARBINARY \
+         MODIFY may keep its type or, without triggers, make an integer, VARBINARY or padded text \
          wider, with the same collation, default and AUTO_INCREMENT; else make another table and copy \
          the rows";
 

@@ -102,8 +102,11 @@ impl KeyType {
             (KeyType::Integer { min, max }, KeyType::Integer { min: from, max: to }) => {
                 min <= from && to <= max
             }
-            (KeyType::Text { chars: new, .. }, KeyType::Text { chars: old, .. })
-            | (KeyType::Bytes { len: new }, KeyType::Bytes { len: old }) => old <= new,
+            // Spaces that do not fit are cut: where they count, the length decides where a row goes.
+            (KeyType::Text { chars, rule, .. }, KeyType::Text { chars: old, .. }) => {
+                old == chars || old < chars && rule.pad_space
+            }
+            (KeyType::Bytes { len }, KeyType::Bytes { len: old }) => old <= len,
             _ => self == other,
         };
         has_room && self.widest() == other.widest()
@@ -189,12 +192,13 @@ impl KeyType {
                     return Err(Unroutable("the connection's character set is not UTF-8"));
                 }
                 let text = std::str::from_utf8(s).map_err(|_| NO_UTF8)?;
-                // Spaces that count are not cut here: the column may be getting longer.
-                let is_cut = !rule.pad_space && text.chars().count() > *chars as usize;
-                if usage == Use::Store && (is_cut || is_longer(text, *chars)) {
+                if usage == Use::Store && is_longer(text, *chars) {
                     return Err(TOO_LONG);
                 }
-                let bytes = rule.canonical(s).map_err(Unroutable)?;
+                // Spaces that do not fit are cut when it is stored.
+                let end = text.char_indices().nth(*chars as usize).map(|(at, _)| at);
+                let kept = end.filter(|_| usage == Use::Store).unwrap_or(s.len());
+                let bytes = rule.canonical(&s[..kept]).map_err(Unroutable)?;
                 Ok(KeyValue::Bytes(bytes))
             }
             KeyType::Bytes { len } => {

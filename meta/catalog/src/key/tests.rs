@@ -104,14 +104,14 @@ fn text_and_numbers_do_not_mix_in_comparisons() {
 }
 
 #[test]
-fn spaces_that_count_must_fit_when_stored() {
+fn spaces_that_do_not_fit_are_cut_when_stored() {
     let text = KeyType::Text {
         rule: TextRule::of_collation("utf8mb4_0900_bin").unwrap(),
         collation: "utf8mb4_0900_bin".into(),
         chars: 3,
     };
     let bytes = |s: &[u8], usage| text.from_text(s, true, usage).unwrap();
-    assert_eq!(text.from_text(b"abc  ", true, Use::Store), Err(TOO_LONG));
+    assert_eq!(bytes(b"abc  ", Use::Store), bytes(b"abc", Use::Store));
     assert_ne!(bytes(b"abc  ", Use::Compare), bytes(b"abc", Use::Compare));
     assert_ne!(bytes(b"ab ", Use::Store), bytes(b"ab", Use::Store));
 }
