@@ -85,9 +85,9 @@ area! {
         "this subquery in ON DUPLICATE KEY UPDATE is not supported for {table}; read its value first, or \
          insert the value and use VALUES(column)";
 
-    /// Rows would come back from several shards. A DELETE can return them if it would find the same rows
-    /// once more (no RAND, no subquery), an INSERT if its rows are values or it has neither IGNORE nor ON
-    /// DUPLICATE KEY UPDATE.
+    /// Rows would come back from several shards. A DELETE can return them if it has subqueries, RAND and the
+    /// like in its WHERE alone, an INSERT if its rows are values or it has neither IGNORE nor ON DUPLICATE
+    /// KEY UPDATE.
     Returning { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "this RETURNING is not supported for {table}, which has rows on several shards; SELECT the rows \
          in the same transaction";

@@ -141,6 +141,7 @@ impl<'a> Run<'a> {
                 select_limit: s.client.settings.select_limit,
                 locked_tables: locked > 0,
                 locked_in_part: locked > 0 && locked < self.catalog.shards.len(),
+                may_have_temporary: s.branches.iter().any(|b| b.pins.may_have_tables()),
                 cursor: self.wants_cursor(),
                 rounds_as_cursor: self.bound.is_some_and(|b| b.has_declined_cursor)
                     && s.worker.flavor.get().mariadb,

@@ -21,6 +21,7 @@ mod never;
 pub mod partitions;
 mod reference_locks;
 mod rows;
+mod sequences;
 mod server;
 mod set;
 pub mod shared_subqueries;

@@ -57,6 +57,8 @@ pub struct Traits {
     /// RAND, UUID, VERSION, NEXTVAL and the like: differs from shard to shard. (NOW does not: all shards of a
     /// statement are told one time.)
     pub non_deterministic: bool,
+    /// NEXTVAL and the like.
+    pub sequences: bool,
     /// A procedure, a function or a trigger may run, and change more of the session than the text shows.
     pub stored_code: bool,
     /// It changes no row, whatever happens: a query without stored code.
@@ -157,6 +159,7 @@ impl Traits {
                 _ => {}
             }
         }
+        out.sequences = out.non_deterministic && uses_sequences(text, tokens);
         out
     }
 
@@ -253,17 +256,22 @@ pub fn variable_name(written: &str) -> &str {
 
 /// True with NEXT VALUE FOR and the like.
 pub(crate) fn uses_sequences(text: &[u8], tokens: &[Token]) -> bool {
-    let is = |i: usize, words: [&str; 2]| {
+    sequence_uses(text, tokens).next().is_some()
+}
+
+/// The first token of each of these.
+pub(crate) fn sequence_uses(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = usize> {
+    let is = move |i: usize, words: [&str; 2]| {
         let name = tokens.get(i).and_then(|t| sql::ident::name_of(text, *t));
         name.is_some_and(|n| words.iter().any(|w| n.eq_ignore_ascii_case(w)))
     };
-    let called = |i: usize| {
+    let called = move |i: usize| {
         let call = tokens.get(i + 1).map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
         call && (is(i, ["NEXTVAL", "LASTVAL"]) || is(i, ["SETVAL", "SETVAL"]))
     };
     let value_for =
-        |i| is(i, ["NEXT", "PREVIOUS"]) && is(i + 1, ["VALUE"; 2]) && is(i + 2, ["FOR"; 2]);
-    (0..tokens.len()).any(|i| called(i) || value_for(i))
+        move |i| is(i, ["NEXT", "PREVIOUS"]) && is(i + 1, ["VALUE"; 2]) && is(i + 2, ["FOR"; 2]);
+    (0..tokens.len()).filter(move |i| called(*i) || value_for(*i))
 }
 
 /// True if a statement has `sequence.CURRVAL`, which is LASTVAL() under sql_mode ORACLE.

@@ -39,3 +39,10 @@ LOCK TABLES t READ
 SELECT COUNT(*) FROM t JOIN u ON u.t_id = t.id
 SELECT id, RANK() OVER (ORDER BY v) FROM t ORDER BY id
 UNLOCK TABLES
+-- A name that stands twice commits nothing.
+BEGIN
+UPDATE t SET v = v + 1000
+LOCK TABLES t READ, u AS t WRITE
+LOCK TABLES t READ, t READ
+ROLLBACK
+SELECT * FROM t ORDER BY id

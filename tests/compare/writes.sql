@@ -151,6 +151,12 @@ sorted: DELETE FROM a WHERE g = 8 RETURNING *
 DELETE FROM a WHERE g = 8 RETURNING id
 INSERT INTO a (id) VALUES (801)
 DELETE FROM a WHERE id = 801 AND id NOT IN (SELECT id FROM ref) RETURNING id
+CREATE TABLE gone (id INT PRIMARY KEY, n INT, s VARCHAR(5)) COMMENT 'shard by hash(id)'
+INSERT INTO gone VALUES (1, 5, '1'), (2, 9, 'x'), (3, 1, '3'), (4, 7, '4'), (5, 3, '5'), (6, 8, '6'), (7, 2, '7'), (8, 6, '8')
+DELETE FROM gone WHERE n > (SELECT AVG(n) FROM gone) ORDER BY n DESC LIMIT 2 RETURNING id, n + 1
+DELETE FROM gone WHERE id = (SELECT MIN(id) FROM gone) OR id IN (SELECT n FROM gone WHERE id = 5) RETURNING *
+DELETE FROM gone /*!50000 WHERE RAND() < 2 AND */ id > '7x' LIMIT 1 RETURNING s
+SELECT * FROM gone ORDER BY id
 -- with subqueries and joins
 UPDATE a SET v = 'sub' WHERE id IN (SELECT id FROM b WHERE g > 5)
 UPDATE a SET n = (SELECT COUNT(*) FROM b WHERE b.g = a.g)

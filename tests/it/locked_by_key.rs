@@ -32,6 +32,7 @@ async fn joins_with_reference_rows_need_no_copies() {
     let others = [
         format!("{join} k.id = ? LIMIT 1 FOR UPDATE NOWAIT"),
         format!("{join} k.id = 3 AND k.n LIKE BINARY '3%' FOR UPDATE"),
+        format!("{join} k.id = 3 AND (k.n = 3 XOR k.n = 4) FOR UPDATE"),
         format!("{join} k.id = 99 FOR UPDATE"),
         "SELECT COUNT(x.id) FROM k LEFT JOIN r x ON x.id = k.n LEFT JOIN r y ON y.id = k.id \
          WHERE k.id = 7 AND NOW() > 0 FOR UPDATE"

@@ -152,7 +152,7 @@ async fn locks_on_reference_rows_meet_on_every_shard() {
         "INSERT INTO own SELECT n FROM k WHERE id = 1 FOR UPDATE",
         "SELECT n FROM of_both WHERE id = 1 FOR UPDATE",
         "SELECT n FROM k WHERE id = 1 UNION SELECT n FROM r FOR UPDATE",
-        "SELECT k.n FROM k JOIN r ON r.id = k.n WHERE k.n LIKE BINARY '1%' ORDER BY 1 FOR UPDATE",
+        "SELECT k.n FROM k JOIN r ON r.id = k.n WHERE (k.n = 1 XOR r.n = 2) ORDER BY 1 FOR UPDATE",
         "CREATE TEMPORARY TABLE made SELECT n FROM r WHERE id = 1 FOR UPDATE",
         "DO (SELECT n FROM r WHERE id = 1 FOR UPDATE)",
     ] {

@@ -16,6 +16,7 @@ mod clients;
 mod cluster;
 mod compare;
 mod compensating;
+mod computed_rows;
 mod configured;
 mod counters;
 mod cursors;

@@ -374,6 +374,27 @@ async fn the_last_id_is_known_whatever_the_answer_says() {
     assert_eq!(numbers(&mut c, last).await, [12]);
 }
 
+#[tokio::test]
+async fn a_delete_with_a_subquery_returns_its_rows_and_keeps_its_parameters() {
+    let (mut c, _db) = database().await;
+    c.query_drop("CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)")
+        .await
+        .unwrap();
+    c.query_drop("INSERT INTO t SELECT seq FROM seq_1_to_9")
+        .await
+        .unwrap();
+    let delete = "DELETE FROM t WHERE id > (SELECT MAX(id) - ? FROM t) AND id <> ? \
+                  ORDER BY id LIMIT ? RETURNING id + ?";
+    let went: Vec<u32> = c.exec(delete, (5, 6, 3, 100)).await.unwrap();
+    assert_eq!(went, [105, 107, 108]);
+    assert_eq!(
+        numbers(&mut c, "SELECT id FROM t ORDER BY id").await,
+        [1, 2, 3, 4, 6, 9]
+    );
+    let reads_again = "DELETE FROM t ORDER BY id LIMIT 1 RETURNING (SELECT MIN(id) FROM t)";
+    assert_eq!(error_of(&mut c, reads_again).await.0, 1235);
+}
+
 /// Such a table takes no savepoint, and the statement that needs one ends the transaction.
 #[tokio::test]
 async fn a_transaction_that_ended_says_so() {

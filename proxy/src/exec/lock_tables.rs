@@ -5,15 +5,18 @@ use super::commit::commit_all;
 use super::{Run, default_shard, leased};
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, TableName};
+use errors::NameError;
+use router::Refusal;
 use router::traits::is_word;
 use shard::account::AccountId;
 use sql::lock::{LockTables, LockedTable};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use wire::reply::OkPacket;
 
 /// Locks the tables; those of an earlier LOCK TABLES are unlocked first, and a transaction is committed, as a
 /// server does.
 pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Done {
+    check_names(s, lock)?;
     commit_all(s).await?;
     unlock_all(s).await?;
     if run.plan.moving.is_none() {
@@ -51,6 +54,23 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Do
     }
     s.put_ok(OkPacket::default(), run.more);
     Ok(Outcome::nothing())
+}
+
+/// A server finds these mistakes while it reads the statement, before it commits or unlocks anything.
+fn check_names(s: &Session, lock: &LockTables) -> Result<(), Stop> {
+    let mut seen = BTreeSet::new();
+    for locked in &lock.tables {
+        let database = locked
+            .table
+            .database
+            .as_deref()
+            .or(s.client.database.name());
+        if !seen.insert((database.ok_or_else(Refusal::no_database)?, &locked.alias)) {
+            let table = locked.alias.clone();
+            return Err(NameError::NamedTwice { table }.into());
+        }
+    }
+    Ok(())
 }
 
 /// A locked table can be changed by the connection alone that has locked it. So who may change structure

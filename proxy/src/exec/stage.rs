@@ -175,9 +175,8 @@ async fn with_returned(
             for sql in changing.iter().flat_map(Changing::keep_what_went) {
                 scratch.conn()?.run(&sql).await?;
             }
-            // What went stands in the table alone: the same statement finds it again, and warns again.
-            reported.ok.warnings = 0;
-            Some(request::on_copies(s, &mut scratch, run).await?)
+            let same = request::on_copies(s, &mut scratch, run).await?;
+            Some(returned::of_delete(s, same, run, &mut reported.ok)?)
         }
         _ => None,
     };

@@ -19,6 +19,8 @@ pub struct LockTables {
 pub struct LockedTable {
     /// Its name.
     pub table: ObjectName,
+    /// The name by which statements use it.
+    pub alias: String,
     /// Bytes of name, alias and kind of lock.
     pub range: Range<usize>,
 }
@@ -33,14 +35,19 @@ pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
     loop {
         let start = c.position();
         let table = c.object_name()?;
+        let mut alias = table.name.clone();
         if !is_kind(&c) {
             c.eat("AS");
-            c.name()?;
+            alias = c.name()?;
         }
         kind(&mut c)?;
         // Up to the comma: a dump has LOCAL in a comment for some versions.
         let range = start..c.position();
-        tables.push(LockedTable { table, range });
+        tables.push(LockedTable {
+            table,
+            alias,
+            range,
+        });
         if !c.eat_op(Op::Comma) {
             break;
         }

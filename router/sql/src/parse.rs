@@ -8,6 +8,7 @@
 mod change;
 mod doubt;
 mod plain;
+mod prefix;
 mod share;
 
 pub use change::verb_at;
@@ -15,6 +16,7 @@ pub use doubt::Doubt;
 pub use plain::is_plain_select;
 
 use self::doubt::doubt;
+use self::prefix::{Prefix, operand_end};
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
@@ -61,32 +63,7 @@ pub struct Parsed {
 /// Parses one statement.
 pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, ParseError> {
     check_size(text, tokens)?;
-    let mut out = Vec::with_capacity(tokens.len() + 1);
-    let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
-    for i in parser_order(text, tokens) {
-        let t = &tokens[i];
-        if is_modifier(text, tokens, i) || stars.contains(&i) || share::fills(text, tokens, i) {
-            continue;
-        }
-        if commas.contains(&i) {
-            for word in ["CROSS", "JOIN"] {
-                let token = Pt::make_keyword(word);
-                let span = span(*t);
-                out.push(TokenWithSpan { token, span });
-            }
-            continue;
-        }
-        let token = match is_remainder(text, tokens, i) {
-            true => Some(Pt::Mod),
-            false => by_place(text, tokens, i).or_else(|| convert(text, *t, mode)),
-        };
-        if let Some(token) = token {
-            out.push(TokenWithSpan {
-                token,
-                span: span(*t),
-            });
-        }
-    }
+    let out = parser_tokens(text, tokens, mode);
     let mut parser = Parser::new(&MySqlDialect {}).with_tokens_with_locations(out);
     let ast = parser
         .parse_statement()
@@ -99,6 +76,38 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
         ast: Box::new(ast),
         doubt: doubt(text, tokens, mode),
     })
+}
+
+/// The tokens as the parser reads them right, each with the place of the one that it stands for.
+fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithSpan> {
+    let mut out = Vec::with_capacity(tokens.len() + 1);
+    let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
+    // Operators whose operands have not ended, with the last tokens of these.
+    let mut open: Vec<(Prefix, usize)> = Vec::new();
+    for i in parser_order(text, tokens) {
+        if is_modifier(text, tokens, i) || stars.contains(&i) || share::fills(text, tokens, i) {
+            continue;
+        }
+        let span = span(tokens[i]);
+        let placed = |token| TokenWithSpan { token, span };
+        if commas.contains(&i) {
+            out.extend(["CROSS", "JOIN"].map(Pt::make_keyword).map(placed));
+        } else if let Some(prefix) = Prefix::at(text, tokens, i)
+            && let Some(end) = operand_end(text, tokens, i)
+        {
+            out.extend(prefix.opening().map(placed));
+            open.push((prefix, end));
+        } else if is_remainder(text, tokens, i) {
+            out.push(placed(Pt::Mod));
+        } else {
+            let token = by_place(text, tokens, i).or_else(|| convert(text, tokens[i], mode));
+            out.extend(token.map(placed));
+        }
+        if let Some((prefix, _)) = open.pop_if(|(_, end)| *end == i) {
+            out.extend(prefix.closing().map(placed));
+        }
+    }
+    out
 }
 
 /// Words behind SELECT that say how a server is to work, not what the rows are.
@@ -435,7 +444,7 @@ mod tests {
             Some(Doubt::AdjacentStrings)
         );
         assert_eq!(
-            d("select 1 from t where binary a = 'x'"),
+            d("select 1 from t where binary -a = 'x'"),
             Some(Doubt::Prefix)
         );
         assert_eq!(d("select 1 from t where a = 1"), None);

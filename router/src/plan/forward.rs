@@ -210,6 +210,8 @@ pub struct SessionFacts {
     pub locked_tables: bool,
     /// It holds on some shards only: on the others nothing is locked, and no server would say so.
     pub locked_in_part: bool,
+    /// It may have temporary tables.
+    pub may_have_temporary: bool,
     /// The client wants a cursor.
     pub cursor: bool,
     /// It wanted one and gets all rows at once, where a server's cursor would round numbers: on MariaDB.

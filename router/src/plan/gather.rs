@@ -64,6 +64,8 @@ pub struct Gather {
     pub(super) leading: Option<Leading>,
     /// A SELECT has both LIMIT and SKIP LOCKED: other sessions would skip all further rows that are copied.
     pub(super) skips_to_limit: bool,
+    /// It draws values from sequences, which are on the shard of `place`.
+    draws: bool,
 }
 
 /// A table to be copied.
@@ -180,6 +182,11 @@ impl Gather {
             leading: None,
             ..self.clone()
         })
+    }
+
+    /// The statement runs on the shard of its sequences, and once: no first rows are tried.
+    pub(super) fn draw_on(&mut self, shard: ShardId) {
+        (self.place, self.draws, self.leading) = (Some(shard), true, None);
     }
 
     /// All rows are read with shared locks.
@@ -353,6 +360,7 @@ impl Read<'_> {
             searches,
             leading: None,
             skips_to_limit: false,
+            draws: false,
         };
         let understood = analysis.filter(|a| a.is_understood);
         if let Err(block) = self.select_partitions(&mut gather, understood) {
@@ -372,7 +380,7 @@ impl Read<'_> {
             "it assigns user variables"
         } else if traits.named_locks {
             "it asks for a named lock"
-        } else if crate::traits::uses_sequences(self.text, self.tokens) {
+        } else if traits.sequences {
             "it uses a sequence, of which every shard may have its own"
         } else if traits.into_file {
             "it writes a file"

@@ -88,7 +88,7 @@ pub(super) fn on_several(
         return read.staged_insert(insert, table);
     }
     let mut planned = sharded(read, table, insert)?;
-    if planned.is_computed()
+    if (planned.is_computed() || read.draws_elsewhere(insert, table))
         && let Ok(staged) = read.staged_insert(insert, table)
     {
         return Ok(staged);
@@ -117,6 +117,11 @@ fn single(
     table: &Arc<Table>,
     insert: &Insert,
 ) -> Result<Plan, Refusal> {
+    if read.draws_elsewhere(insert, table)
+        && let Ok(staged) = read.staged_insert(insert, table)
+    {
+        return Ok(staged);
+    }
     for other in &read.names.tables {
         match other.placement {
             // Each shard would see its own part of such a view.
@@ -230,13 +235,29 @@ impl InsertPlan {
         }
     }
 
-    /// True if only a server can say where a row goes: a value that decides it is an expression.
+    /// True if only a server can say where a row goes: a value that decides it is an expression, or a
+    /// default that is one.
     fn is_computed(&self) -> bool {
         let keys = self.key.iter().copied().chain([self.auto.flatten()]);
         let places: SmallVec<[usize; 3]> = keys.flatten().collect();
         (0..self.row_count()).any(|row| {
             let mut values = places.iter().filter_map(|at| self.values(row).get(*at));
             values.any(|v| v.kind == ValueKind::Expression)
+        }) || self.takes_computed_default()
+    }
+
+    /// True if a row leaves a column of its sharding key to a default such as UUID() or CURRENT_TIMESTAMP.
+    fn takes_computed_default(&self) -> bool {
+        let key = self.table.sharding().map_or(&[][..], |s| &s.key);
+        key.iter().zip(&self.key).any(|(column, at)| {
+            let is_default = |row| {
+                let value = at.and_then(|at| self.values(row).get(at));
+                value.is_none_or(|v| v.kind == ValueKind::Default)
+            };
+            let default = self.table.definition.column(&column.name);
+            let default = default.and_then(|c| c.default.as_deref());
+            default.is_some_and(|d| route::constant(d).is_none())
+                && (0..self.row_count()).any(is_default)
         })
     }
 

@@ -8,7 +8,6 @@ use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::{Analysis, dml};
 use crate::names::{Common, Named};
 use crate::plan::forward::{Nevers, Together};
-use crate::plan::gather::Gather;
 use crate::plan::merge::Merge;
 use crate::plan::staged::writes_reference;
 use crate::plan::{Access, Forward, Keyed, Local, Plan, Read, Target, insert, no_shards};
@@ -153,11 +152,13 @@ impl Read<'_> {
         }
     }
 
-    /// Where a statement without tables runs. A procedure is on the default shard of its own database, which
-    /// need not be the session's.
+    /// Where a statement without tables runs. A procedure or a sequence is on the default shard of its own
+    /// database, which need not be the session's.
     fn home(self, statement: &Statement) -> Result<ShardId, Refusal> {
         if *statement != Statement::Call {
-            return self.default_shard();
+            return self
+                .shard_of_sequences()
+                .map_or_else(|| self.default_shard(), Ok);
         }
         let called = crate::routine::called(self.text, self.tokens);
         let database = called.first().and_then(|(database, _)| database.as_deref());
@@ -270,11 +271,9 @@ impl Read<'_> {
                     ..self.traits
                 };
                 let why = "one shard keeps all named locks".to_string();
-                let gather = Read { traits, ..self }.gather(Vec::new(), analysis, why)?;
-                Ok(Plan::Forward(f.gathered(Gather {
-                    place: Some(keeper),
-                    ..gather
-                })))
+                let mut gather = Read { traits, ..self }.gather(Vec::new(), analysis, why)?;
+                gather.place = Some(keeper);
+                Ok(Plan::Forward(f.gathered(gather)))
             }
             _ => Err(ReadError::NamedLock.into()),
         }

@@ -9,6 +9,7 @@ mod row_by_row;
 mod row_statement;
 mod triggers;
 mod upsert;
+mod went;
 
 pub use changing::{Changing, ROW, TargetShadow};
 pub(super) use one_search::no_search;
@@ -16,6 +17,7 @@ pub use order::{Cascaded, ChangeOrder};
 pub use row_by_row::{RowByRow, TURN};
 pub use row_statement::RowStatement;
 pub use upsert::Upsert;
+pub use went::without_condition;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
@@ -147,7 +149,10 @@ impl StageRoute {
                 Placement::Sharded(s) => s.shards().contains(shard),
             })
         };
-        let mut shards = catalog.shards.keys();
+        // Its sequences are where it runs.
+        let mut shards = [&self.copies.scratch]
+            .into_iter()
+            .chain(catalog.shards.keys());
         shards
             .find(|s| names.iter().all(|n| has(s, n)))
             .copied()
@@ -234,7 +239,7 @@ impl Read<'_> {
         self.tokens.iter().any(|t| is_word(self.text, *t, word))
     }
 
-    /// The rows that went are read by the same statement once more, from them alone: it must find each again.
+    /// What an UPDATE or DELETE changes, if copies can show that.
     fn check_change(self, analysis: Option<&Analysis<'_>>, why: &str) -> Result<Staged, Refusal> {
         let mut targets = self.targets(analysis);
         let staged = Staged {
@@ -264,8 +269,7 @@ impl Read<'_> {
         }
         self.check_views(analysis, &staged.targets, why)?;
         self.check_foreign_actions(analysis, &staged.targets, why)?;
-        let again = !self.traits.non_deterministic && !self.has_word(b"SELECT");
-        if !staged.returning || again {
+        if !staged.returning || went::can_return(self.text, self.tokens) {
             return self.check_reads(staged, analysis, why);
         }
         let table = staged.targets.first().map(|t| t.name.to_string());
@@ -310,7 +314,8 @@ impl Read<'_> {
         self.check_returning(insert, table)?;
         super::insert::check_on_duplicate(self, table, insert)?;
         self.check_tail(insert, table)?;
-        if matches!(insert.source, InsertSource::Select(_)) {
+        let has_query = matches!(insert.source, InsertSource::Select(_));
+        if has_query {
             check_generated(table, |column| match &insert.columns {
                 Some(named) => named.iter().any(|n| n.is_name(&column.name)),
                 None => !column.invisible,
@@ -325,17 +330,15 @@ impl Read<'_> {
         let source = source.unwrap_or_default();
         let names = named(self.ctx.catalog, self.ctx.database, self.text, source);
         let rest = self.tokens.get(from as usize..).unwrap_or_default();
-        let inner = Read {
+        let drawn_on = self.rows_drawn_on(insert);
+        let mut inner = Read {
             tokens: rest,
             names: &names,
             ..self
         };
-        let parsed = match insert.source {
-            InsertSource::Select(_) => {
-                sql::parse::parse(self.text, self.tokens, self.ctx.mode).ok()
-            }
-            _ => None,
-        };
+        inner.traits.sequences &= drawn_on.is_none();
+        let parse = || sql::parse::parse(self.text, self.tokens, self.ctx.mode).ok();
+        let parsed = has_query.then(parse).flatten();
         let analysis = parsed
             .as_ref()
             .map(|p| Analysis::of(self.ctx, self.text, self.tokens, p));
@@ -369,7 +372,10 @@ impl Read<'_> {
             _ => "a server has to compute the values that it inserts",
         };
         self.check_opened_once(Some(&table.name), why)?;
-        let together = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
+        let mut together = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
+        if let (Some(shard), Ok(gather)) = (drawn_on, &mut together.gather) {
+            gather.draw_on(shard);
+        }
         Ok(self.only_staged(together))
     }
 

@@ -33,6 +33,14 @@ async fn the_hour_that_repeats_is_judged_as_on_one_server() {
 }
 
 #[tokio::test]
+async fn binary_and_the_exclamation_mark_take_one_operand() {
+    let mut p = pair("prefix_operators").await;
+    p.corpus(include_str!("../../compare/prefix_operators.sql"))
+        .await;
+    p.check(300);
+}
+
+#[tokio::test]
 async fn shards_and_copies_have_one_time() {
     let (mut c, _db) = database().await;
     for table in ["a", "b"] {

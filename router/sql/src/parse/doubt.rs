@@ -1,5 +1,6 @@
 //! What the parser is known to read differently from a server.
 
+use super::prefix::{Prefix, operand_end};
 use crate::lexer::{Op, Token, TokenKind};
 use crate::mode::LexMode;
 
@@ -12,7 +13,7 @@ pub enum Doubt {
     Assignment,
     /// Adjacent strings, which are one value.
     AdjacentStrings,
-    /// BINARY or ! in front of an expression bind differently.
+    /// BINARY or ! in front of an operand whose end the tokens do not show.
     Prefix,
     /// sql_mode=ORACLE or HIGH_NOT_PRECEDENCE-like grammar changes.
     Grammar,
@@ -29,11 +30,11 @@ pub(super) fn doubt(text: &[u8], tokens: &[Token], mode: LexMode) -> Option<Doub
             return Some(Doubt::AdjacentStrings);
         }
     }
-    tokens.iter().find_map(|t| match t.kind {
+    let is_open =
+        |at| Prefix::at(text, tokens, at).is_some() && operand_end(text, tokens, at).is_none();
+    tokens.iter().enumerate().find_map(|(at, t)| match t.kind {
         TokenKind::Op(Op::Assign) => Some(Doubt::Assignment),
-        TokenKind::Op(Op::Not) => Some(Doubt::Prefix),
         TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"XOR") => Some(Doubt::Xor),
-        TokenKind::Word if text[t.range()].eq_ignore_ascii_case(b"BINARY") => Some(Doubt::Prefix),
-        _ => None,
+        _ => is_open(at).then_some(Doubt::Prefix),
     })
 }

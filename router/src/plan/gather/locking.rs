@@ -10,7 +10,7 @@ use crate::views;
 use catalog::{Placement, Table, TableName};
 
 const UNCERTAIN: &str = "it locks rows, and it is not certain of which tables";
-const DOUBTED: &str = "it locks rows, and syntax such as BINARY, XOR, ! or := hides which ones";
+const DOUBTED: &str = "it locks rows, and syntax such as XOR or := hides which ones";
 // The one reads the newest rows, the other the transaction's snapshot.
 const MIXED: &str = "it reads one table with a lock, and without or with another one too";
 // One copy cannot both have a row that others hold and lack it.

@@ -15,6 +15,10 @@ use sql::ident::{quote_name, quote_qualified};
 use sql::splice::excerpt;
 use std::collections::BTreeSet;
 
+// Another connection would wait for the session's lock, or miss that a temporary sequence hides this one.
+const SEQUENCE_OF_SESSION: &str =
+    "it uses a sequence, and the session has locked or temporary tables";
+
 /// A table with what is copied of it for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Copied {
@@ -205,6 +209,10 @@ impl Gather {
         let scratch = self.place.or(scratch).unwrap_or(any);
         if !self.searches.can_be_sent(&cx.args) {
             let (why, block) = (self.why.clone(), searches::NOT_SENT.to_string());
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        if self.draws && (cx.session.locked_tables || cx.session.may_have_temporary) {
+            let (why, block) = (self.why.clone(), SEQUENCE_OF_SESSION.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
         let searches = self.searches.clone();

@@ -313,22 +313,15 @@ impl InsertPlan {
         let Some(text) = column.default.as_deref() else {
             return column.nullable.then_some(KeyValue::Null);
         };
-        let mode = LexMode::default();
-        let lexed = Lexed::new(text.as_bytes(), mode, Flavor::default()).ok()?;
-        let (token, negated) = match lexed.tokens.as_slice() {
-            [_] => (0, false),
-            [sign, _] if sign.kind == TokenKind::Op(Op::Minus) => (1, true),
-            _ => return None,
-        };
+        let (lexed, source) = constant(text)?;
         let args = Args {
             text: text.as_bytes(),
             tokens: &lexed.tokens,
-            mode,
+            mode: LexMode::default(),
             utf8: true,
             params: &[],
             text_keys: of.text_keys,
         };
-        let source = Source::Literal { token, negated };
         args.key_value(source, &key.kind, Use::Store).ok()
     }
 
@@ -347,6 +340,17 @@ impl InsertPlan {
             _ => "NULL".to_string(),
         }
     }
+}
+
+/// The tokens of a default that is one literal, and its place among them.
+pub(super) fn constant(default: &str) -> Option<(Lexed, Source)> {
+    let lexed = Lexed::new(default.as_bytes(), LexMode::default(), Flavor::default()).ok()?;
+    let (token, negated) = match lexed.tokens.as_slice() {
+        [value] if value.is_literal() => (0, false),
+        [sign, _] if sign.kind == TokenKind::Op(Op::Minus) => (1, true),
+        _ => return None,
+    };
+    Some((lexed, Source::Literal { token, negated }))
 }
 
 fn parse_int(raw: &[u8]) -> Option<i128> {

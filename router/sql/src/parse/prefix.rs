@@ -1,0 +1,232 @@
+//! BINARY and `!` in front of an operand. A server binds them tighter than any comparison; the parser gives
+//! BINARY all that follows, and does not know `!`. So it gets `CAST(operand AS BINARY)` and `(NOT operand)`,
+//! wherever the tokens alone say where the operand ends.
+
+use super::is_word;
+use crate::lexer::{Op, Token, TokenKind};
+use sqlparser::tokenizer::Token as Pt;
+
+/// Words that begin an operand whose end only a parser finds.
+const OPEN_ENDED: [&str; 4] = ["BINARY", "CASE", "INTERVAL", "NOT"];
+/// Words that cannot continue an operand.
+const BEHIND_OPERAND: [&str; 39] = [
+    "AND",
+    "AS",
+    "ASC",
+    "BETWEEN",
+    "CROSS",
+    "DESC",
+    "DIV",
+    "ELSE",
+    "END",
+    "ESCAPE",
+    "EXCEPT",
+    "FOR",
+    "FROM",
+    "GROUP",
+    "HAVING",
+    "IN",
+    "INNER",
+    "INTERSECT",
+    "IS",
+    "JOIN",
+    "LEFT",
+    "LIKE",
+    "LIMIT",
+    "LOCK",
+    "MOD",
+    "NOT",
+    "ON",
+    "OR",
+    "ORDER",
+    "REGEXP",
+    "RETURNING",
+    "RIGHT",
+    "RLIKE",
+    "SET",
+    "THEN",
+    "UNION",
+    "WHEN",
+    "WHERE",
+    "XOR",
+];
+/// Behind these, BINARY names a type, a character set or a collation.
+const BEFORE_NAME: [&str; 5] = ["AS", "CHARSET", "COLLATE", "SET", "USING"];
+
+/// One of the two operators.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Prefix {
+    Binary,
+    Not,
+}
+
+impl Prefix {
+    /// The operator that a token is, if it is one.
+    pub(super) fn at(text: &[u8], tokens: &[Token], at: usize) -> Option<Self> {
+        if is_op(tokens, at, Op::Not) {
+            return Some(Self::Not);
+        }
+        let before = at.wrapping_sub(1);
+        let is_operator = is_word(text, tokens, at, b"BINARY")
+            && !is_any(text, tokens, before, &BEFORE_NAME)
+            && !is_op(tokens, before, Op::Dot)
+            && !is_op(tokens, at + 1, Op::RParen);
+        is_operator.then_some(Self::Binary)
+    }
+
+    /// What the parser gets in its place.
+    pub(super) fn opening(self) -> [Pt; 2] {
+        match self {
+            Self::Binary => [Pt::make_keyword("CAST"), Pt::LParen],
+            Self::Not => [Pt::LParen, Pt::make_keyword("NOT")],
+        }
+    }
+
+    /// What the parser gets behind the operand.
+    pub(super) fn closing(self) -> impl Iterator<Item = Pt> {
+        let words: &[&str] = match self {
+            Self::Binary => &["AS", "BINARY"],
+            Self::Not => &[],
+        };
+        let words = words.iter().map(|w| Pt::make_keyword(w));
+        words.chain([Pt::RParen])
+    }
+}
+
+/// The last token of the operand of the operator at `at`: a value, a column, a call or parentheses.
+pub(super) fn operand_end(text: &[u8], tokens: &[Token], at: usize) -> Option<usize> {
+    let first = at + 1;
+    let end = match tokens.get(first)?.kind {
+        TokenKind::Word if is_any(text, tokens, first, &OPEN_ENDED) => return None,
+        TokenKind::Word | TokenKind::QuotedName => end_of_name_or_call(tokens, first)?,
+        // The length of the type, in CONVERT(a, BINARY(4)).
+        TokenKind::Op(Op::LParen) if is_length(tokens, first) => return None,
+        TokenKind::Op(Op::LParen) => closing_parenthesis(tokens, first)?,
+        TokenKind::Op(_) | TokenKind::Hint => return None,
+        _ => first,
+    };
+    let is_ended = match tokens.get(end + 1).map(|t| t.kind) {
+        None => true,
+        Some(TokenKind::Op(op)) => ends_operand(op),
+        Some(_) => is_any(text, tokens, end + 1, &BEHIND_OPERAND),
+    };
+    is_ended.then_some(end)
+}
+
+fn end_of_name_or_call(tokens: &[Token], first: usize) -> Option<usize> {
+    let mut end = first;
+    while is_op(tokens, end + 1, Op::Dot) {
+        end += 2;
+        if !matches!(
+            tokens.get(end)?.kind,
+            TokenKind::Word | TokenKind::QuotedName
+        ) {
+            return None;
+        }
+    }
+    match is_op(tokens, end + 1, Op::LParen) {
+        true => closing_parenthesis(tokens, end + 1),
+        false => Some(end),
+    }
+}
+
+fn is_length(tokens: &[Token], open: usize) -> bool {
+    tokens
+        .get(open + 1)
+        .is_some_and(|t| t.kind == TokenKind::Int)
+        && is_op(tokens, open + 2, Op::RParen)
+}
+
+fn closing_parenthesis(tokens: &[Token], open: usize) -> Option<usize> {
+    let mut depth = 0usize;
+    (open..tokens.len()).find(|i| {
+        match tokens[*i].kind {
+            TokenKind::Op(Op::LParen) => depth += 1,
+            TokenKind::Op(Op::RParen) => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    })
+}
+
+fn ends_operand(op: Op) -> bool {
+    use Op::*;
+    let compares = matches!(op, Eq | Ne | Lt | Le | Gt | Ge | NullSafeEq);
+    let computes = matches!(op, Plus | Minus | Star | Slash | Percent | BitAnd | BitOr);
+    compares || computes || matches!(op, RParen | Comma | Semicolon | AndAnd)
+}
+
+fn is_op(tokens: &[Token], at: usize, op: Op) -> bool {
+    tokens.get(at).is_some_and(|t| t.kind == TokenKind::Op(op))
+}
+
+fn is_any(text: &[u8], tokens: &[Token], at: usize, words: &[&str]) -> bool {
+    words
+        .iter()
+        .any(|w| is_word(text, tokens, at, w.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::parse::{Doubt, Parsed, parse};
+    use crate::{Flavor, LexMode, Lexed};
+
+    fn condition(text: &str) -> Option<Parsed> {
+        let sql = format!("select 1 from t where {text}");
+        let lexed = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
+        parse(sql.as_bytes(), &lexed.tokens, LexMode::default()).ok()
+    }
+
+    #[test]
+    fn they_take_their_operand_and_no_more() {
+        for (text, read) in [
+            (
+                "binary a = 'x' and id = 1",
+                "CAST(a AS BINARY) = 'x' AND id = 1",
+            ),
+            (
+                "a like binary ? or id = 1",
+                "a LIKE CAST(? AS BINARY) OR id = 1",
+            ),
+            ("a = binary d.t.b", "a = CAST(d.t.b AS BINARY)"),
+            (
+                "binary f(binary a) in (1)",
+                "CAST(f(CAST(a AS BINARY)) AS BINARY) IN (1)",
+            ),
+            ("!a = 1 and id = 1", "(NOT a) = 1 AND id = 1"),
+            ("!(a or !b) is null", "(NOT (a OR (NOT b))) IS NULL"),
+            (
+                "cast(a as binary(4)) = t.binary",
+                "CAST(a AS BINARY(4)) = t.binary",
+            ),
+            ("convert(a, binary) = b", "CONVERT(a, BINARY) = b"),
+        ] {
+            let parsed = condition(text).unwrap();
+            assert_eq!(
+                parsed.ast.to_string(),
+                format!("SELECT 1 FROM t WHERE {read}")
+            );
+            assert_eq!(parsed.doubt, None, "{text}");
+        }
+    }
+
+    #[test]
+    fn other_operands_are_doubted() {
+        for text in [
+            "binary a collate latin1_bin = b",
+            "binary case when a then b end = c",
+            "binary interval - 1 day + a = b",
+            "binary - a = b",
+            "binary a->'$.b' = c",
+            "binary date '2020-01-01' = c",
+            "convert(a, binary(4)) = b",
+            "! !a = b",
+            "!match (a) against ('b')",
+            "binary (a",
+            "binary a.",
+        ] {
+            let doubt = condition(text).map(|p| p.doubt);
+            assert!(matches!(doubt, None | Some(Some(Doubt::Prefix))), "{text}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! RETURNING of a DELETE on copies. Once the shards have the change, the stand-in holds only the rows that
+//! went, and the statement runs on it again to give them to the client.
+
+use crate::traits::{Traits, is_word};
+use sql::parse::top_level;
+use sql::splice::Splices;
+use sql::{Op, Token, TokenKind, TokenRange};
+
+/// True if the second run gives what the first one did, be it without its condition.
+pub(super) fn can_return(text: &[u8], tokens: &[Token]) -> bool {
+    let condition = condition(text, tokens).unwrap_or(TokenRange::new(0, 0));
+    let (start, end) = (condition.start as usize, condition.end as usize);
+    repeats(text, &tokens[..start]) && repeats(text, &tokens[end..])
+}
+
+/// The text for the second run, with the same parameters; `None` if its own condition finds each row again.
+pub fn without_condition(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
+    let condition = condition(text, tokens)?;
+    let inside = tokens.get(condition.start as usize..condition.end as usize)?;
+    if repeats(text, inside) {
+        return None;
+    }
+    let params = inside.iter().filter(|t| t.kind == TokenKind::Param).count();
+    let mut splices = Splices::default();
+    splices.replace(
+        condition.bytes(tokens),
+        format!(" 1{} ", " OR ?".repeat(params)),
+    );
+    Some(splices.apply_beside_comments(text, tokens))
+}
+
+/// False with a subquery, which may read what has changed, or with RAND() and the like.
+fn repeats(text: &[u8], tokens: &[Token]) -> bool {
+    !Traits::of(text, tokens).non_deterministic
+        && !tokens.iter().any(|t| is_word(text, *t, b"SELECT"))
+}
+
+fn condition(text: &[u8], tokens: &[Token]) -> Option<TokenRange> {
+    let is = |at: usize, word: &[u8]| {
+        is_word(text, tokens[at], word) && tokens[at - 1].kind != TokenKind::Op(Op::Dot)
+    };
+    let mut clauses = top_level(tokens).skip(1);
+    let start = clauses.find(|at| is(*at, b"WHERE"))? + 1;
+    let end = clauses.find(|at| is(*at, b"ORDER") || is(*at, b"LIMIT") || is(*at, b"RETURNING"))?;
+    Some(TokenRange::new(start as u32, end as u32))
+}
