@@ -13,6 +13,7 @@ mod commit;
 pub(crate) mod cursor;
 mod default_shard_only;
 mod forward;
+mod found_first;
 pub(crate) mod gather;
 mod hinted;
 mod in_place;
@@ -147,6 +148,7 @@ impl<'a> Run<'a> {
                     && s.worker.flavor.get().mariadb,
                 prepared: self.bound.is_some(),
                 locks_no_gaps: !isolation::locks_gaps(s),
+                keeps_locks: s.branches.in_transaction() || !s.client.settings.autocommit,
                 explicit_ids: s.worker.shared.config.explicit_ids,
                 has_no_copies: false,
             },

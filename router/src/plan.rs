@@ -17,6 +17,7 @@ mod keyed;
 mod lock_clause;
 pub mod locks_by_key;
 pub mod merge;
+pub mod named_rows;
 mod never;
 pub mod partitions;
 mod reference_locks;

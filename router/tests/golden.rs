@@ -78,8 +78,15 @@ impl Build {
 impl Build {
     /// A table like `users`, whose types are known.
     fn typed(&mut self, name: &str, columns: &[(&str, &str)]) {
+        self.with_id(name, columns, "id");
+    }
+
+    /// A table whose primary key is `id`, with AUTO_INCREMENT if it has another sharding key.
+    fn with_id(&mut self, name: &str, columns: &[(&str, &str)], key: &str) {
         let hash = Function::even_hash(&[ShardId(1), ShardId(2)]);
-        self.sharded(name, &[], vec![int("id")], hash, 1);
+        let sharding = Sharding::new(vec![int(key)], hash, GroupId(1)).unwrap();
+        let auto = (key != "id").then_some("id");
+        self.table(name, &[], auto, Placement::Sharded(Box::new(sharding)));
         let mut table = (*self.0.tables[&TableName::new("shop", name)]).clone();
         let columns = columns.iter().map(|(name, data_type)| Column {
             name: (*name).into(),
@@ -160,6 +167,8 @@ fn shop() -> Catalog {
         regions,
         4,
     );
+    let columns = [("id", "int(11)"), ("user_id", "int(11)"), ("v", "int(11)")];
+    b.with_id("posts", &columns, "user_id");
     b.typed(
         "bills",
         &[

@@ -1,6 +1,10 @@
 //! The definition of a temporary table that stands in for a real one: same name, columns, keys and
 //! collations, so that a statement on it means and shows the same.
 
+mod view;
+
+pub use view::{ViewColumns, shadow_of_view};
+
 use catalog::SameName;
 use sql::cursor::Cursor;
 use sql::ident::{quote_name, quote_qualified, spelling_of};
@@ -113,63 +117,6 @@ fn integer_key(keys: &[String], columns: &[String]) -> Option<Vec<usize>> {
             .position(|c| c.strip_prefix(name).is_some_and(is_integer))
     };
     names.split(',').map(place).collect()
-}
-
-/// Makes one for a view from the rows of SHOW FULL COLUMNS, and the names of texts that are JSON.
-pub fn shadow_of_view(
-    (rows, json): (&[Vec<String>], &[String]),
-    database: &str,
-    table: &str,
-    keeps: impl Fn(&str) -> bool,
-) -> Shadow {
-    let all = rows.iter().filter_map(|row| match row.as_slice() {
-        [name, kind, collation, null, _, default, ..] => {
-            Some((name, kind, collation, (null, default)))
-        }
-        _ => None,
-    });
-    let wanted =
-        |name: &str| rows.iter().any(|r| r.first().is_some_and(|n| n == name)) && keeps(name);
-    // A statement that names none of them may count its rows.
-    let any = all.clone().any(|(name, ..)| wanted(name));
-    let first = |name: &str| {
-        rows.first()
-            .and_then(|r| r.first())
-            .is_some_and(|n| n == name)
-    };
-    let (mut columns, mut parts) = (Vec::new(), Vec::new());
-    for (name, kind, collation, (null, default)) in all {
-        if !(wanted(name) || !any && first(name)) {
-            continue;
-        }
-        let collation = match collation.as_str() {
-            "" | "NULL" => String::new(),
-            named => format!(" COLLATE {named}"),
-        };
-        let null = if null == "NO" { " NOT NULL" } else { " NULL" };
-        // That of an expression is 0 or nothing; a column without one says so to clients.
-        let default = match default.as_str() {
-            "0" => " DEFAULT 0",
-            _ => "",
-        };
-        let name_quoted = quote_name(name);
-        let check = match json.contains(name) {
-            true => format!(" CHECK (json_valid({name_quoted}))"),
-            false => String::new(),
-        };
-        parts.push(format!(
-            "{name_quoted} {kind}{collation}{null}{default}{check}"
-        ));
-        columns.push(name.clone());
-    }
-    let (db, name) = (quote_name(database), quote_name(table));
-    let parts = parts.join(", ");
-    let create = format!("CREATE TEMPORARY TABLE {db}.{name} ({parts}) ENGINE=InnoDB");
-    Shadow {
-        create,
-        columns,
-        keyless: None,
-    }
 }
 
 /// The text of SHOW CREATE TABLE and its tokens.

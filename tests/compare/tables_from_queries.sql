@@ -35,3 +35,17 @@ SELECT n, k FROM words WHERE k IN ('A', 'longer', 'x') ORDER BY n
 CREATE TABLE follows (id INT NOT NULL PRIMARY KEY, a INT, b INT DEFAULT (a + 1)) COMMENT 'shard by hash(id)'
 INSERT INTO follows (id, a) VALUES (1, 1), (2, 2), (3, 3)
 SELECT b, ROW_NUMBER() OVER (ORDER BY b) FROM follows ORDER BY b
+-- The columns of a view have the defaults of its tables; a new table gets them if the view is not merged.
+CREATE TABLE preset (id INT NOT NULL PRIMARY KEY, n INT DEFAULT -7, s VARCHAR(9) DEFAULT 'it''s (x)', word VARCHAR(9) DEFAULT 'NULL', d DATE NOT NULL DEFAULT '2020-02-02') COMMENT 'shard by hash(id)'
+INSERT INTO preset VALUES (1, 1, 'a', 'a', '2021-01-01'), (2, 2, 'b', 'b', '2021-01-02'), (3, 3, 'c', 'c', '2021-01-03')
+CREATE VIEW presets AS SELECT * FROM preset
+CREATE VIEW first_presets AS SELECT * FROM preset ORDER BY id LIMIT 2
+CREATE TABLE of_view SELECT * FROM presets
+CREATE TABLE of_first SELECT * FROM first_presets
+INSERT INTO of_view (id) VALUES (9)
+INSERT INTO of_first (id) VALUES (9)
+SELECT * FROM of_view ORDER BY id
+SELECT * FROM of_first ORDER BY id
+SELECT CONCAT_WS('/', DEFAULT(n), DEFAULT(s), DEFAULT(word), DEFAULT(d)) AS defaults, RANK() OVER (ORDER BY id) FROM presets ORDER BY id
+CREATE VIEW crossed AS SELECT id, id AS a, b FROM follows LIMIT 2
+refused: CREATE TABLE of_crossed SELECT * FROM crossed

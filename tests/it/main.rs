@@ -45,6 +45,7 @@ mod joining;
 mod key_moves;
 mod key_values;
 mod killed_copies;
+mod locked_by_id;
 mod locked_by_key;
 mod locked_changes;
 mod locked_joins;

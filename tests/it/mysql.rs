@@ -166,6 +166,7 @@ async fn mysql_shards_answer_together() {
         ("writes", compare::WRITES, 150),
         ("through_views", crate::views::THROUGH_VIEWS, 150),
         ("ctes", include_str!("../compare/changes_with.sql"), 50),
+        ("by_id", crate::locked_by_id::CORPUS, 100),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;

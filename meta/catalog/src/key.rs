@@ -88,6 +88,8 @@ const WRONG_CLASS: Unroutable =
     Unroutable("it is of another type than the column, and the server's conversion decides");
 const OUT_OF_RANGE: Unroutable = Unroutable("it is out of the column's range");
 const TOO_LONG: Unroutable = Unroutable("it is longer than the column");
+const MAY_BE_CONVERTED: Unroutable =
+    Unroutable("use UTF-8 or a hexadecimal literal for binary keys");
 const NO_UTF8: Unroutable = Unroutable("it is no UTF-8");
 
 /// True if a column of so many characters does not take the text; trailing spaces are cut.
@@ -169,6 +171,7 @@ impl KeyType {
 
     /// From a string; `utf8` tells whether bytes beyond ASCII are UTF-8.
     pub fn from_text(&self, s: &[u8], utf8: bool, usage: Use) -> Result<KeyValue, Unroutable> {
+        let is_sent_as_it_is = s.is_ascii() || utf8 && std::str::from_utf8(s).is_ok();
         match self {
             KeyType::Integer { .. } => {
                 let n = canonical_int(s).ok_or(WRONG_CLASS)?;
@@ -202,16 +205,16 @@ impl KeyType {
                 Ok(KeyValue::Bytes(bytes))
             }
             KeyType::Bytes { len } => {
-                if !s.is_ascii() {
-                    return Err(Unroutable("use a hexadecimal literal for binary keys"));
+                if !is_sent_as_it_is {
+                    return Err(MAY_BE_CONVERTED);
                 }
                 if usage == Use::Store && s.len() > *len as usize {
                     return Err(TOO_LONG);
                 }
                 Ok(KeyValue::Bytes(s.to_vec()))
             }
-            KeyType::Binary { .. } if s.is_ascii() => self.from_hex(s.to_vec(), usage),
-            KeyType::Binary { .. } => Err(Unroutable("use a hexadecimal literal for binary keys")),
+            KeyType::Binary { .. } if is_sent_as_it_is => self.from_hex(s.to_vec(), usage),
+            KeyType::Binary { .. } => Err(MAY_BE_CONVERTED),
             KeyType::Uuid => uuid_text(s).ok_or(Unroutable("it is no UUID in full spelling")),
         }
     }

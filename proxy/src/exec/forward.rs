@@ -2,8 +2,8 @@
 
 use super::cursor::close_cursor;
 use super::{
-    Run, accepted, any_shard, call, home_of_own_tables, leased, pipelined, resolve, sizes,
-    text_keys, together,
+    Run, accepted, any_shard, call, found_first, home_of_own_tables, leased, pipelined, resolve,
+    sizes, text_keys, together,
 };
 use crate::session::{Done, Session};
 use errors::{Cause, ReadError};
@@ -49,6 +49,13 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
         Operator::One(shard) => shard,
         Operator::Any => any_shard(&s.branches, run.catalog, s.client.info.id),
         Operator::Resolve(both) => return Box::pin(resolved_first(s, f, *both, run)).await,
+        Operator::Find(both) => {
+            if let Some(done) = Box::pin(found_first::run(s, f, &both.0, run)).await {
+                return done;
+            }
+            s.branches.release_idle();
+            return Box::pin(together::run(s, f, both.1, run)).await;
+        }
         several => return Box::pin(together::run(s, f, several, run)).await,
     };
     if run.plan.traits.may_show_sizes {

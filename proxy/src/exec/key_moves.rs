@@ -131,6 +131,7 @@ fn read_shards(operator: &Operator) -> ReadShards {
         Operator::Merge(route) => route.shards.iter().copied().collect(),
         Operator::Partial(route) => route.shards.clone(),
         Operator::Resolve(both) => read_shards(&both.1),
+        Operator::Find(both) => read_shards(&both.1),
         Operator::Gather(route) => of_copies(route),
         Operator::Stage(route) => of_copies(&route.copies),
         Operator::One(_) | Operator::Any | Operator::Replicate(_) | Operator::LockEverywhere(_) => {

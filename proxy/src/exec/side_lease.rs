@@ -1,8 +1,16 @@
-//! A connection that one statement has beside those of its session.
+//! Connections that one statement has beside those of its session.
 
+use super::isolation::isolation_variable;
+use super::streams::ServerConns;
 use crate::session::waiting::end_unawaited;
-use shard::Lease;
+use crate::session::{Session, Stop};
+use catalog::ShardId;
+use errors::AvailabilityError;
+use shard::{Lease, ServerConn, ShardError};
 use std::ops::{Deref, DerefMut};
+
+pub(super) const COMMITTED: &str = "'READ-COMMITTED'";
+pub(super) const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
 
 /// A lease for reads. One that is still running when this is dropped is ended.
 pub(super) struct SideLease(pub(super) Lease);
@@ -24,5 +32,37 @@ impl DerefMut for SideLease {
 impl Drop for SideLease {
     fn drop(&mut self) {
         end_unawaited(&mut self.0);
+    }
+}
+
+/// One for each of some shards, for reads that must not fix the snapshot of the session's transaction.
+pub(super) struct Beside(Vec<(ShardId, SideLease)>);
+
+impl Beside {
+    /// With the session's settings, but for the isolation `level`.
+    pub(super) async fn of(s: &Session, shards: &[ShardId], level: &str) -> Result<Self, Stop> {
+        let mut settings = (*s.client.settings.plain).clone();
+        settings.set("autocommit", "DEFAULT");
+        settings.set(isolation_variable(s), level);
+        // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
+        settings.set("lock_wait_timeout", "1");
+        let settings = s.worker.intern(settings);
+        let (database, mut leases) = (s.client.database.on_servers(), Vec::new());
+        for &shard in shards {
+            let pool = s.worker.pool(shard)?;
+            let mut lease = pool.lease(s.client.class, &settings, database).await?;
+            lease.note_calls(&s.branches.calls, shard.0);
+            lease.conn()?.plan_session(&settings, database);
+            leases.push((shard, SideLease(lease)));
+        }
+        Ok(Self(leases))
+    }
+}
+
+impl ServerConns for Beside {
+    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
+        let lease = self.0.iter_mut().find(|(s, _)| *s == shard);
+        let (_, lease) = lease.ok_or(ShardError::from(AvailabilityError::Disconnected))?;
+        Ok(lease.conn()?)
     }
 }

@@ -57,7 +57,7 @@ fn without_copies(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option
     f.route(&cx).ok().filter(|o| {
         !matches!(
             o,
-            Operator::Gather(_) | Operator::Partial(_) | Operator::Resolve(_)
+            Operator::Gather(_) | Operator::Partial(_) | Operator::Resolve(_) | Operator::Find(_)
         )
     })
 }
@@ -65,6 +65,7 @@ fn without_copies(s: &Session, f: &Forward, done: &Done, run: Run<'_>) -> Option
 async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'_>) -> Done {
     match operator {
         Operator::Resolve(both) => Box::pin(of_several(s, f, both.1, run)).await,
+        Operator::Find(both) => Box::pin(of_several(s, f, both.1, run)).await,
         Operator::Gather(route) => {
             let done = gather::run(s, &route, run).await;
             match without_copies(s, f, &done, run) {

@@ -128,6 +128,7 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
                 .flat_map(|q| same(&q.shards, &q.select, &q.params))
                 .collect()
         }
+        Operator::Find(both) => parts(&both.1, (text, all), catalog),
         Operator::Gather(route) => copied(route, catalog),
         Operator::Stage(route) => copied(&route.copies, catalog),
     }

@@ -103,7 +103,8 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
         Err(r) => return put_error(out, &r),
         Ok(ids) => ids,
     };
-    if ids.generate > 0 && p.table.sharding().is_some() {
+    let id = p.table.auto_increment.as_ref().zip(p.table.sharding());
+    if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
         // The ids are drawn when it runs, and where rows go may depend on them.
         put(out, "rows", p.row_count().to_string());
         return put(out, "shards", "by ids that are generated when it runs");
@@ -123,7 +124,10 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
             &format!("rows on {shard}"),
             part.rows.len().to_string(),
         );
-        if let PartSql::Changed { text, .. } = &part.sql {
+        // Ids are drawn when it runs.
+        if let (PartSql::Changed { text, .. }, false) =
+            (&part.sql, ids.generate > 0 && !route.replicated)
+        {
             put(
                 out,
                 &format!("sql on {shard}"),
@@ -158,6 +162,7 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Merge(route) => ("merge", &route.shards[..]),
             Operator::Partial(route) => ("aggregates", &route.shards[..]),
             Operator::Resolve(both) => ("subqueries first", &both.0.shards[..]),
+            Operator::Find(both) => ("find by id", &both.0.shards[..]),
             Operator::Gather(_) => ("gather", &[][..]),
             Operator::Stage(_) => ("write on copies", &[][..]),
         };
@@ -167,34 +172,47 @@ fn forward(f: &Forward, cx: &RouteContext<'_>, out: &mut Lines) {
         if !shards.is_empty() {
             put(out, "shards", names(cx.catalog, shards));
         }
-        match operator {
-            Operator::Scatter(_) => put(out, "merge", "rows of one shard after the other"),
-            Operator::Write(_) => put(out, "effect", "each shard its rows, all or none"),
-            Operator::Replicate(_) => put(out, "effect", "the same on every shard, counted once"),
-            Operator::Merge(route) => merged(route, out),
-            Operator::Partial(route) => aggregated(route, cx.catalog, out),
-            Operator::Resolve(both) => {
-                for subquery in &both.0.subqueries {
-                    put(out, "sql", String::from_utf8_lossy(&subquery.select));
-                }
-                put(out, "then", "the statement with their values as constants");
-            }
-            Operator::Gather(route) => gathered(f, route, cx.catalog, out),
-            Operator::Stage(route) => {
-                gathered(f, &route.copies, cx.catalog, out);
-                let names = route.staged.targets.iter().map(|t| t.name.to_string());
-                let what = match route.staged.effect {
-                    StagedEffect::Changed => "rows that changed there are then changed in",
-                    StagedEffect::Added(_) => "new rows go from there to",
-                };
-                let names: Vec<_> = names.collect();
-                put(out, "effect", format!("{what} {}", names.join(", ")));
-            }
-            Operator::LockByKeys(_) => put(out, "locks", "its reference rows on every shard"),
-            Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => {}
-        }
+        details(f, operator, cx, out);
     }
     remarks(f, cx, operator.is_ok(), out);
+}
+
+/// What an operator does on its shards.
+fn details(f: &Forward, operator: &Operator, cx: &RouteContext<'_>, out: &mut Lines) {
+    match operator {
+        Operator::Scatter(_) => put(out, "merge", "rows of one shard after the other"),
+        Operator::Write(_) => put(out, "effect", "each shard its rows, all or none"),
+        Operator::Replicate(_) => put(out, "effect", "the same on every shard, counted once"),
+        Operator::Merge(route) => merged(route, out),
+        Operator::Partial(route) => aggregated(route, cx.catalog, out),
+        Operator::Resolve(both) => {
+            for subquery in &both.0.subqueries {
+                put(out, "sql", String::from_utf8_lossy(&subquery.select));
+            }
+            put(out, "then", "the statement with their values as constants");
+        }
+        Operator::Find(both) => {
+            put(out, "sql", both.0.select.as_str());
+            put(
+                out,
+                "then",
+                "the shard that has them locks them, and runs it alone",
+            );
+        }
+        Operator::Gather(route) => gathered(f, route, cx.catalog, out),
+        Operator::Stage(route) => {
+            gathered(f, &route.copies, cx.catalog, out);
+            let names = route.staged.targets.iter().map(|t| t.name.to_string());
+            let what = match route.staged.effect {
+                StagedEffect::Changed => "rows that changed there are then changed in",
+                StagedEffect::Added(_) => "new rows go from there to",
+            };
+            let names: Vec<_> = names.collect();
+            put(out, "effect", format!("{what} {}", names.join(", ")));
+        }
+        Operator::LockByKeys(_) => put(out, "locks", "its reference rows on every shard"),
+        Operator::One(_) | Operator::Any | Operator::LockEverywhere(_) => {}
+    }
 }
 
 /// What holds whatever its operator is; `runs` unless it is refused.

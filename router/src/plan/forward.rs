@@ -7,6 +7,7 @@ use crate::args::{Args, Source};
 use crate::plan::gather::{Gather, GatherRoute};
 use crate::plan::locks_by_key::KeyLockRoute;
 use crate::plan::merge::{Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, Subqueries};
+use crate::plan::named_rows::{FindRoute, NamedRows};
 use crate::plan::never::Never;
 use crate::plan::reference_locks::Uncopied;
 use crate::plan::staged::{StageRoute, Staged};
@@ -94,6 +95,8 @@ pub struct Forward {
     pub pin: Option<Pin>,
     /// How rows of several shards come together, if they must.
     pub together: Option<Box<Together>>,
+    /// What may show that one shard is enough, though its target does not.
+    pub(super) named_rows: Option<Box<NamedRows>>,
 }
 
 /// How rows of several shards come together.
@@ -174,6 +177,9 @@ pub enum Operator {
     /// Shards send the aggregates of subqueries, and the statement is planned anew with their values. If
     /// these cannot be written as constants, the other operator runs.
     Resolve(Box<(ResolveRoute, Operator)>),
+    /// Its rows are searched for by their ids, and their shard runs it. If they are not all on one, or may
+    /// leave it, the other operator runs.
+    Find(Box<(FindRoute, Operator)>),
     /// Rows are copied to one shard, where the statement runs.
     Gather(Box<GatherRoute>),
     /// The same for a write; what it changed there is then changed on the shards.
@@ -181,10 +187,11 @@ pub enum Operator {
 }
 
 impl Operator {
-    /// What runs if no subquery is resolved first.
+    /// What runs if nothing is resolved or found first.
     pub fn unresolved(self) -> Self {
         match self {
             Self::Resolve(both) => both.1,
+            Self::Find(both) => both.1.unresolved(),
             other => other,
         }
     }
@@ -220,6 +227,8 @@ pub struct SessionFacts {
     pub prepared: bool,
     /// Its transaction is READ COMMITTED or READ UNCOMMITTED.
     pub locks_no_gaps: bool,
+    /// It has a transaction, or the statement begins one.
+    pub keeps_locks: bool,
     /// A statement may give ids that no shard can tell to be unique.
     pub explicit_ids: bool,
     /// A shard has refused the copies of this statement.
@@ -247,6 +256,16 @@ impl Forward {
 
     /// Decides how to run it with these values.
     pub fn route(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        let Some(named) = &self.named_rows else {
+            return self.by_target(cx);
+        };
+        match named.shard_of_same_key(&cx.args) {
+            Some(shard) => Ok(Operator::One(shard)),
+            None => Ok(named.found_first(cx, self.by_target(cx)?)),
+        }
+    }
+
+    fn by_target(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         match &self.target {
             Target::Fixed(s) => Ok(Operator::One(*s)),
             Target::Any => Ok(Operator::Any),
@@ -405,7 +424,15 @@ impl Forward {
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
             (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
             (Ok(Operator::Partial(route)), _) => Some(route.scratch),
-            (Ok(Operator::Any | Operator::Replicate(_) | Operator::Resolve(_)), _) => None,
+            (
+                Ok(
+                    Operator::Any
+                    | Operator::Replicate(_)
+                    | Operator::Resolve(_)
+                    | Operator::Find(_),
+                ),
+                _,
+            ) => None,
             // Without values every key may be meant: any shard of the table knows its columns.
             (Err(_), Target::Keyed { tables, home, .. }) => home.or_else(|| {
                 let s = tables.first()?.table.sharding()?;

@@ -90,6 +90,8 @@ pub struct GatherTable {
     pub is_view: bool,
     /// It is a view whose rows are locked on the shards, which takes one that they merge into the SELECT.
     pub must_be_merged: bool,
+    /// The defaults of its columns are seen: by DEFAULT(column), or in a table that is made from it.
+    pub shows_defaults: bool,
     /// Its rows are read with shared locks, though the statement has no such clause.
     is_shared: bool,
     /// Shards compute columns while they are read, which the session's settings may change.
@@ -212,7 +214,17 @@ pub fn gather_of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gat
     };
     let why = "its rows go to a new table".to_string();
     read.check_view_values(None, Selected::Shown, &why)?;
-    read.copies(Vec::new(), None, why)
+    let mut gather = read.copies(Vec::new(), None, why)?;
+    // A new table gets no defaults through a view that servers merge into its query.
+    for view in names
+        .tables
+        .iter()
+        .filter(|t| views::is_materialized(ctx, t))
+    {
+        let copies = gather.tables.iter_mut().filter(|t| t.name == view.name);
+        copies.for_each(|t| t.shows_defaults = true);
+    }
+    Ok(gather)
 }
 
 /// What is copied for an INSERT into a temporary table whose rows begin at token `from`; with shared locks if
@@ -433,6 +445,7 @@ impl Read<'_> {
             columns,
             is_view: t.is_view(),
             must_be_merged: t.is_view() && self.locks_through_views(),
+            shows_defaults: self.has_call(b"DEFAULT"),
             is_shared: false,
             needs_no_key: false,
             as_bytes: AsBytes::in_any_zone(t),

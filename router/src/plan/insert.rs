@@ -146,6 +146,7 @@ fn on_one_shard(read: Read<'_>, shard: ShardId, tables: SmallVec<[TableName; 2]>
         traits: read.traits,
         tables,
         pin: None,
+        named_rows: None,
         together: None,
     })
 }

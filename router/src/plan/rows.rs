@@ -88,10 +88,11 @@ impl Read<'_> {
                     (None, Some(Err(e))) => Err(self.unparsed(e)),
                     (None, _) => Err(other_statement(statement, &common)),
                 };
-                match statement {
+                let plan = match statement {
                     Statement::Query => self.or_gathered(statement, analysis.as_ref(), planned)?,
                     _ => self.or_staged(analysis.as_ref(), planned)?,
-                }
+                };
+                self.with_named_rows(plan, analysis.as_ref())
             }
             (_, common) => self.other(statement, &common)?,
         };
@@ -188,6 +189,7 @@ impl Read<'_> {
             traits: self.traits,
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
+            named_rows: None,
             together: None,
         })
     }

@@ -176,6 +176,7 @@ impl Read<'_> {
             // A SHOW names what it is about, but reads no rows of it.
             tables: Default::default(),
             pin: None,
+            named_rows: None,
             together: None,
         }))
     }

@@ -503,6 +503,7 @@ impl Read<'_> {
             traits: self.traits,
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
+            named_rows: None,
             together: Some(Box::new(together)),
         })
     }

@@ -16,7 +16,7 @@ In the examples `users` and `bills` are sharded by `id`, `orders` by `user_id`, 
 ";
 
 /// Heading, the kinds of plans under it, and what they mean.
-const SECTIONS: [(&str, &[&str], &str); 9] = [
+const SECTIONS: [(&str, &[&str], &str); 10] = [
     (
         "Sent to one shard",
         &["one shard", "any shard"],
@@ -54,6 +54,11 @@ const SECTIONS: [(&str, &[&str], &str); 9] = [
         "Subqueries resolved first",
         &["subqueries first"],
         "Shards send their aggregates, and the statement is planned anew with constants in their place.",
+    ),
+    (
+        "Found first",
+        &["find by id"],
+        "A read without locks finds the shard of the rows, which then runs the statement alone.",
     ),
     (
         "Gathered",

@@ -33,6 +33,7 @@ async fn mysql_shards_lock_the_rows_of_one_server() {
     for site in &sites {
         locked_rows::fill(&mut site.session().await).await;
     }
+    crate::locked_by_id::no_gaps_are_locked(&sites[0]).await;
     job_queue::workers_lock_their_rows(&sites).await;
     job_queue::shards_give_what_is_missing(&sites[0]).await;
     job_queue::keys_of_texts_and_dates(&sites[0]).await;

@@ -17,7 +17,7 @@ use router::Refusal;
 use router::plan::gather::{Copied, GatherRoute, GatherTable};
 use router::plan::staged::{Staged, StagedEffect, TargetShadow};
 use schema::exact;
-use schema::shadow::{Shadow, shadow, shadow_of_view};
+use schema::shadow::{Shadow, ViewColumns, shadow, shadow_of_view};
 use schema::target::{TargetUse, target};
 use shard::{Batch, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
@@ -216,7 +216,18 @@ async fn shadow_of(
     let texts = Vec::from_iter(rows.iter().filter(may_be_json).map(|row| &*row[0]));
     let json = conn.only_reading(async |conn| conn.json_columns(&view, &texts).await);
     let json = json.await?;
-    let mut shadow = shadow_of_view((&rows, &json), &name.database, &name.table, keeps);
+    let read = async |conn: &mut ServerConn| schema::read::table(conn, name).await;
+    let defined = match table.shows_defaults {
+        true => conn.only_reading(read).await?,
+        false => None,
+    };
+    let columns = ViewColumns {
+        shown: &rows,
+        json: &json,
+        with_defaults: defined.as_ref().map_or(&[], |t| &t.definition.columns),
+    };
+    let shadow = shadow_of_view(columns, (&name.database, &name.table), keeps);
+    let mut shadow = shadow.map_err(|why| no_stand_in(name, why))?;
     if exact::may_be_inexact(&shadow.create) {
         let create = Unshown::View(&shadow.create);
         let create = unshown::exactly(sources.worker, (shard, name), create).await;

@@ -20,7 +20,8 @@ pub(super) async fn lock(
         return Ok(None);
     }
     let lock = async |s: &mut Session, f: &Forward, run: Run<'_>| {
-        let Ok(Operator::Merge(route)) = f.route(&run.route_context(s)) else {
+        let Ok(Operator::Merge(route)) = f.route(&run.route_context(s)).map(Operator::unresolved)
+        else {
             return Ok(None);
         };
         merge::lock_first_rows(s, &route, read.may_tie, run).await

@@ -12,12 +12,13 @@
 
 use super::contention;
 use super::gaps::Gaps;
-use super::look::{self, COMMITTED, UNCOMMITTED, look};
+use super::look::{self, look};
 use super::request::request;
 use super::rows::Taken;
 use crate::exec::Run;
 use crate::exec::isolation::locks_gaps;
 use crate::exec::request::Request;
+use crate::exec::side_lease::{COMMITTED, UNCOMMITTED};
 use crate::session::{Session, Stop};
 use router::plan::merge::{FirstLocked, MergeRoute};
 

@@ -3,21 +3,14 @@
 
 use super::request::{ROW_BYTES_MAX, request};
 use super::rows::{End, Merge, Taken};
-use crate::exec::isolation::isolation_variable;
-use crate::exec::side_lease::SideLease;
+use crate::exec::side_lease::{Beside, UNCOMMITTED};
 use crate::exec::streams::{ServerConns, Streams};
 use crate::exec::{Run, write};
 use crate::session::waiting::unless_ended;
 use crate::session::{Session, Stop};
-use catalog::ShardId;
-use errors::AvailabilityError;
 use router::plan::merge::{ColumnAt, LockingRead, MergeRoute};
-use shard::{RowStream, ServerConn, Settings, ShardError};
-use std::rc::Rc;
+use shard::RowStream;
 use std::time::Duration;
-
-pub(super) const COMMITTED: &str = "'READ-COMMITTED'";
-pub(super) const UNCOMMITTED: &str = "'READ-UNCOMMITTED'";
 
 /// The first `rows` of a table, with their literals.
 pub(super) async fn with_literals(
@@ -44,15 +37,9 @@ pub(super) async fn look(
     level: &str,
     run: Run<'_>,
 ) -> Result<Option<Taken>, Stop> {
-    let mut settings = (*s.client.settings.plain).clone();
-    settings.set("autocommit", "DEFAULT");
-    settings.set(isolation_variable(s), level);
-    // An ALTER TABLE may wait for the session's transaction, and this would wait behind it.
-    settings.set("lock_wait_timeout", "1");
-    let settings = s.worker.intern(settings);
     // Those who have the connections may all wait for one more.
     let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
-    let leased = tokio::time::timeout(wait, Beside::of(s, &route.shards, &settings));
+    let leased = tokio::time::timeout(wait, Beside::of(s, &route.shards, level));
     let Ok(Ok(mut beside)) = unless_ended(&s.worker, &s.io, &s.client.info, leased).await? else {
         return Ok(None);
     };
@@ -105,29 +92,4 @@ async fn merged(
         return Err(End::Ambiguous);
     }
     done.map(|_| taken)
-}
-
-/// Connections that are not the session's.
-struct Beside(Vec<(ShardId, SideLease)>);
-
-impl Beside {
-    async fn of(s: &Session, shards: &[ShardId], settings: &Rc<Settings>) -> Result<Self, Stop> {
-        let (database, mut leases) = (s.client.database.on_servers(), Vec::new());
-        for &shard in shards {
-            let pool = s.worker.pool(shard)?;
-            let mut lease = pool.lease(s.client.class, settings, database).await?;
-            lease.note_calls(&s.branches.calls, shard.0);
-            lease.conn()?.plan_session(settings, database);
-            leases.push((shard, SideLease(lease)));
-        }
-        Ok(Self(leases))
-    }
-}
-
-impl ServerConns for Beside {
-    fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, Stop> {
-        let lease = self.0.iter_mut().find(|(s, _)| *s == shard);
-        let (_, lease) = lease.ok_or(ShardError::from(AvailabilityError::Disconnected))?;
-        Ok(lease.conn()?)
-    }
 }

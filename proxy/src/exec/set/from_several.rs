@@ -54,8 +54,10 @@ pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> R
     let mark = s.io.mark();
     let done = Box::pin(rows::run(s, inner)).await;
     s.io.rewind(mark);
-    match done?.error {
-        Some(err) => Err(Stop::Server(*err)),
-        None => Ok(()),
+    let outcome = done?;
+    if let Some(err) = outcome.error {
+        return Err(Stop::Server(*err));
     }
+    s.client.last.insert_id = outcome.insert_id.unwrap_or(s.client.last.insert_id);
+    Ok(())
 }

@@ -8,7 +8,7 @@ use catalog::SameName;
 use catalog::Table;
 use errors::InsertError;
 use sql::cursor::Cursor;
-use sql::insert::{Insert, InsertSource};
+use sql::insert::{Insert, InsertSource, Value, ValueKind};
 use sql::lexer::{Op, TokenKind};
 
 /// What such a column is set to.
@@ -37,17 +37,14 @@ pub(in crate::plan) fn check_on_duplicate(
     let is_auto = |c: &str| auto.is_some_and(|a| c.is_name(&a.column));
     // Rows that are duplicates by a key with the sharding key in it have an equal one, and stay there. An
     // id that the statement gives may be that of a row with another.
-    let is_given = |id: &str| match insert.columns.as_deref() {
-        None | Some([]) => true,
-        Some(columns) => columns.iter().any(|c| c.is_name(id)),
-    };
-    let is_equal = !id.is_some_and(is_given);
+    let is_equal = !id.is_some_and(|id| may_give(insert, table, id));
     for column in insert.on_duplicate.iter().flatten() {
         let is_key = s.key_index(column).is_some();
         if !is_key && !is_id(column) {
             continue;
         }
-        let stays = match assigned(read, (insert, table), column, !is_key || is_auto(column)) {
+        let how = assigned(read, (insert, table), column, !is_key || is_auto(column));
+        let stays = match how {
             Assigned::Itself => true,
             // A new id is as good as the old one.
             Assigned::Given => is_equal,
@@ -56,11 +53,35 @@ pub(in crate::plan) fn check_on_duplicate(
         let (column, table) = (column.clone(), table.name.to_string());
         match (stays, is_key) {
             (true, _) => {}
+            (false, true) if how == Assigned::Given => {
+                let column = id.unwrap_or_default().to_string();
+                return Err(InsertError::GivenId { column, table }.into());
+            }
             (false, true) => return Err(InsertError::DuplicateKeyUpdated { column, table }.into()),
             (false, false) => return Err(InsertError::GivenIdUpdated { column, table }.into()),
         }
     }
     Ok(())
+}
+
+/// False if all rows leave a column out, or have NULL or DEFAULT for it.
+fn may_give(insert: &Insert, table: &Table, column: &str) -> bool {
+    let at = match insert.columns.as_deref() {
+        None | Some([]) => table
+            .definition
+            .visible()
+            .position(|c| c.name.is_name(column)),
+        Some(columns) => columns.iter().position(|c| c.is_name(column)),
+    };
+    let gives = |values: &[Value]| {
+        let value = at.and_then(|at| values.get(at));
+        value.is_some_and(|v| !matches!(v.kind, ValueKind::Null | ValueKind::Default))
+    };
+    match &insert.source {
+        InsertSource::Values(rows) => rows.iter().any(|row| gives(&row.values)),
+        InsertSource::Set(values) => gives(values),
+        InsertSource::Select(_) => at.is_some(),
+    }
 }
 
 /// What a column is set to, by all assignments to it.

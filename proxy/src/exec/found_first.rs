@@ -1,0 +1,151 @@
+//! A change or a locking read of rows by their ids: a read without locks finds their shard, they are locked
+//! there, and that shard alone runs the statement. The others would lock the gaps where these ids are not.
+
+use super::all_or_nothing::all_or_nothing;
+use super::gather::select::start;
+use super::gather::source::Sources;
+use super::side_lease::{Beside, UNCOMMITTED};
+use super::streams::ServerConns;
+use super::write::{self, Write};
+use super::{Run, leased};
+use crate::session::waiting::unless_ended;
+use crate::session::{Done, Outcome, Session, Stop};
+use catalog::ShardId;
+use router::Forward;
+use router::args::ParamRef;
+use router::args::text_keys::TextKeys;
+use router::place::key_of;
+use router::plan::named_rows::FindRoute;
+use shard::{RowStream, StreamEnd};
+use std::time::Duration;
+use wire::cells::RowShape;
+use wire::resultset::RowFormat;
+
+/// A transaction of the statement's own takes none.
+const SAVEPOINT: &str = "__shardwright_found";
+
+/// Runs the statement on the shard of its rows. `None` if they are not all on one, or may leave it: nothing
+/// was changed or sent to the client then.
+pub(super) async fn run(
+    s: &mut Session,
+    f: &Forward,
+    route: &FindRoute,
+    run: Run<'_>,
+) -> Option<Done> {
+    let is_own = !s.branches.in_transaction() && s.client.settings.autocommit;
+    // A transaction in vain would use up SET TRANSACTION, and a key in another character set is not exact.
+    if is_own && s.branches.next.is_some() || route.assigns_key() && !s.client.settings.sends_utf8()
+    {
+        return None;
+    }
+    let done = async {
+        s.branches.check_aborted().await?;
+        let Some(shard) = find(s, route).await? else {
+            return Ok(None);
+        };
+        if is_own {
+            return write_and_commit(s, f, (route, shard), run).await;
+        }
+        s.branches.transaction.open_explicitly();
+        match lock(s, route, shard).await {
+            Ok(true) => leased::run(s, shard, f.pin, run).await.map(Some),
+            Ok(false) => Ok(None),
+            Err(stop) => {
+                s.check_after_error(&[shard]).await;
+                Err(stop)
+            }
+        }
+    };
+    done.await.transpose()
+}
+
+async fn write_and_commit(
+    s: &mut Session,
+    f: &Forward,
+    (route, shard): (&FindRoute, ShardId),
+    run: Run<'_>,
+) -> Result<Option<Outcome>, Stop> {
+    let written = all_or_nothing(s, SAVEPOINT, async |s| {
+        if !lock(s, route, shard).await? {
+            return Ok(None);
+        }
+        let write = Write::same(&[shard], leased::request(s, run), false, f.traits);
+        write::carry_out(s, write).await.map(Some)
+    });
+    Ok(written.await?.map(|carried| Outcome {
+        // A shard's own id is not the statement's.
+        insert_id: None,
+        ..write::answer(s, [shard][..].into(), carried, run.more).0
+    }))
+}
+
+/// The shard that has all the rows, with what open transactions have changed, the session's too.
+async fn find(s: &mut Session, route: &FindRoute) -> Result<Option<ShardId>, Stop> {
+    // Nobody waits for connections while holding others that nothing keeps.
+    s.branches.release_idle();
+    let counted = async {
+        let mut beside = Beside::of(s, &route.shards, UNCOMMITTED).await?;
+        for &shard in &route.shards {
+            let conn = beside.server_conn(shard)?;
+            conn.query(route.select.as_bytes()).await?;
+            conn.flush().await?;
+        }
+        let mut found = Vec::new();
+        for &shard in &route.shards {
+            let conn = beside.server_conn(shard)?;
+            let answer = conn.answered().await?;
+            let rows = answer.raw_rows().map_err(|e| conn.broken(e))?.1.len();
+            found.extend((rows > 0).then_some((shard, rows)));
+        }
+        Ok::<_, Stop>(found)
+    };
+    let wait = Duration::from_millis(s.worker.shared.pool.first_rows_wait_ms);
+    let counted = tokio::time::timeout(wait, counted);
+    // What is wrong with a shard or the table, the statement itself finds out.
+    let Ok(Ok(found)) = unless_ended(&s.worker, &s.io, &s.client.info, counted).await? else {
+        return Ok(None);
+    };
+    Ok(match found[..] {
+        [(shard, rows)] if rows == route.rows => Some(shard),
+        _ => None,
+    })
+}
+
+/// Locks the rows in the session's transaction. True if all are still there, and stay under the statement.
+async fn lock(s: &mut Session, route: &FindRoute, shard: ShardId) -> Result<bool, Stop> {
+    let steps = s.branches.steps.clone();
+    let mut sources =
+        Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
+    let work = async {
+        let conn = sources.conn(shard).await?;
+        let mut rows = start(conn, &route.locking, (&[], None)).await?;
+        let mut staying = 0;
+        while rows.next(conn).await? {
+            staying +=
+                usize::from(!route.assigns_key() || stays(route, &rows, &s.worker.text_keys));
+        }
+        match rows.end() {
+            Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+            _ => Ok(staying == route.rows),
+        }
+    };
+    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
+    s.branches.after_steps(&s.client, done).await
+}
+
+/// True if the current row, which is a sharding key, is what the statement assigns.
+fn stays(route: &FindRoute, rows: &RowStream, text_keys: &TextKeys) -> bool {
+    let (columns, format) = (rows.columns(), RowFormat::Binary);
+    let value = |n: usize| match (
+        columns.get(n),
+        RowShape { columns, format }.cell(rows.row(), n),
+    ) {
+        (Some(column), Ok(cell)) => ParamRef::of_cell(column, cell),
+        _ => ParamRef::Opaque,
+    };
+    let key = route
+        .table
+        .sharding()
+        .and_then(|s| key_of(s, text_keys, value).ok());
+    key.is_some_and(|key| route.keeps(&key))
+}

@@ -1,0 +1,129 @@
+//! Rows that are named by an id which is not their sharding key, as object-relational mappers save them.
+
+use crate::cluster::error_of;
+use crate::compare::Pair;
+use crate::locked_rows::{Site, sites};
+use crate::objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::time::Duration;
+
+pub const CORPUS: &str = include_str!("../compare/by_id.sql");
+
+/// A table `o` whose rows 1 to 8 have their ids as sharding keys.
+async fn fill(site: &Site) -> (Conn, Conn) {
+    let (mut c, mut other) = site.pair().await;
+    let create = "CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL, v INT) \
+                  COMMENT 'shard by hash(u)'";
+    let insert = "INSERT INTO o (u) VALUES (1), (2), (3), (4), (5), (6), (7), (8)";
+    run(&mut c, &[create, insert]).await;
+    run(&mut other, &["SET innodb_lock_wait_timeout = 1"]).await;
+    (c, other)
+}
+
+/// Others insert on every shard meanwhile, and wait for that row alone.
+pub async fn no_gaps_are_locked(site: &Site) {
+    let (mut c, mut other) = fill(site).await;
+    for (begin, sql) in [
+        ("BEGIN", "UPDATE o SET v = 1 WHERE id = ?"),
+        (
+            "BEGIN",
+            "UPDATE o SET u = 8, v = 2 WHERE o.id = ? AND v IS NULL",
+        ),
+        ("BEGIN", "DELETE FROM o WHERE id IN (?, 8)"),
+        ("BEGIN", "SELECT * FROM o WHERE id = ? LIMIT 1 FOR UPDATE"),
+        (
+            "SET autocommit = 0",
+            "SELECT v FROM o WHERE ? = id LOCK IN SHARE MODE",
+        ),
+    ] {
+        // The last row, so that other shards have nothing behind it.
+        run(&mut c, &[begin]).await;
+        c.exec_drop(sql, (8,)).await.expect(sql);
+        let insert = "INSERT INTO o (u) VALUES (11), (12), (13), (14), (15), (16), (17), (18)";
+        run(&mut other, &["BEGIN", insert, "ROLLBACK"]).await;
+        let (code, _) =
+            error_of(&mut other, "SELECT * FROM o WHERE id = 8 FOR UPDATE NOWAIT").await;
+        assert!(matches!(code, 1205 | 3572), "{sql}: {code}");
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
+
+#[tokio::test]
+async fn shards_without_the_row_lock_nothing() {
+    for site in &sites().await {
+        no_gaps_are_locked(site).await;
+    }
+}
+
+#[tokio::test]
+async fn statements_by_id_agree_with_one_server() {
+    let mut pair = Pair::new("by_id").await;
+    pair.corpus(CORPUS).await;
+    pair.check(100);
+}
+
+#[tokio::test]
+async fn a_row_that_leaves_while_it_is_waited_for_is_followed() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    // Whatever their shards are, some of these keys are on another.
+    for key in 2..=6 {
+        run(
+            &mut c,
+            &["BEGIN", "SELECT * FROM o WHERE id = 1 FOR UPDATE"],
+        )
+        .await;
+        run(&mut other, &["SET innodb_lock_wait_timeout = 20"]).await;
+        let moves = async {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            run(
+                &mut c,
+                &[&format!("UPDATE o SET u = {key} WHERE id = 1"), "COMMIT"],
+            )
+            .await;
+        };
+        let update = format!("UPDATE o SET v = {key} WHERE id = 1");
+        let (done, ()) = tokio::join!(other.query_drop(update), moves);
+        done.unwrap();
+        let row = c.query_first("SELECT u, v FROM o WHERE id = 1");
+        assert_eq!(row.await.unwrap(), Some((key, key)));
+    }
+}
+
+#[tokio::test]
+async fn the_search_fixes_no_snapshot_and_a_deadlock_ends_all() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    run(&mut c, &["BEGIN", "UPDATE o SET v = 1 WHERE id = 1"]).await;
+    for id in 2..=5 {
+        run(
+            &mut other,
+            &[&format!("UPDATE o SET v = 5 WHERE id = {id}")],
+        )
+        .await;
+    }
+    let seen = c.query_first("SELECT COUNT(v) FROM o").await.unwrap();
+    assert_eq!(seen, Some(5));
+    run(&mut c, &["ROLLBACK"]).await;
+    run(&mut other, &["SET innodb_lock_wait_timeout = 20"]).await;
+    for id in 2..=5 {
+        let update = |id: u32| format!("UPDATE o SET v = 0 WHERE id = {id}");
+        run(&mut c, &["BEGIN", &update(1)]).await;
+        run(&mut other, &["BEGIN", &update(id)]).await;
+        let done = tokio::join!(c.query_drop(update(id)), other.query_drop(update(1)));
+        let (error, victim) = match done {
+            (Err(error), Ok(())) => (error, &mut c),
+            (Ok(()), Err(error)) => (error, &mut other),
+            both => panic!("{both:?}"),
+        };
+        assert!(
+            matches!(&error, mysql_async::Error::Server(e) if e.code == 1213),
+            "{error}"
+        );
+        let open = victim.query_first("SELECT @@in_transaction").await.unwrap();
+        assert_eq!(open, Some(0));
+        run(&mut c, &["ROLLBACK"]).await;
+        run(&mut other, &["ROLLBACK"]).await;
+    }
+}
