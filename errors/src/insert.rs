@@ -51,10 +51,11 @@ area! {
          give a whole number, NULL, DEFAULT or nothing";
 
     /// No shard knows which ids the others have: they are unique because all come from one sequence. Rows
-    /// that are restored had ids from it before.
+    /// that are restored had ids from it before. ON DUPLICATE KEY UPDATE, IGNORE and REPLACE with plain values
+    /// may give the id of a row that is there with the same sharding key.
     GivenId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{column} of {table} is unique over the shards because the proxies give its values, so a \
-         statement cannot give one: leave the column out, or give NULL. To restore rows with their ids, use \
+         statement cannot give a new one: leave the column out, or give NULL. To restore rows with their ids, use \
          a proxy with explicit_ids = true in [proxy]";
 
     /// The same, where a row is there already.

@@ -36,6 +36,7 @@ pub(crate) mod relay;
 pub(crate) mod request;
 mod resolve;
 mod returning;
+mod row_locks;
 pub(crate) mod row_numbers;
 pub(crate) mod rows;
 mod scatter;

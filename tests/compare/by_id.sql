@@ -53,6 +53,15 @@ SELECT * FROM n ORDER BY id
 INSERT INTO n (id, name, day, v) VALUES (NULL, 'b', '2026-01-03', 5) ON DUPLICATE KEY UPDATE name = VALUES(name), v = VALUES(v)
 INSERT INTO n VALUES (DEFAULT, 'a', '2026-01-01', 6) ON DUPLICATE KEY UPDATE day = VALUES(day), v = VALUES(v)
 SELECT * FROM n ORDER BY id
+-- Ids that are there may be given, as mappers save the rows that they have read.
+INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
+INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE id = VALUES(id), v = VALUES(v)
+INSERT INTO o (id, u, v) VALUES (4, 5, 21), (5, 6, 22), (1, 1, 23), (6, 7, 24) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
+INSERT INTO o (id, u) VALUES (4, 5), (5, 6) ON DUPLICATE KEY UPDATE id = id
+INSERT INTO o (id, u, v) VALUES (4, 5, 25), (DEFAULT, 2, 26) ON DUPLICATE KEY UPDATE v = VALUES(v)
+REPLACE INTO o VALUES (5, 6, 27, 'r')
+INSERT IGNORE INTO o VALUES (6, 7, 28, 'i')
+SELECT * FROM o ORDER BY id
 -- Letters as the bytes of a key.
 INSERT INTO b VALUES ('Päge', 1), ('ö', 2), ('日本', 3), ('😀', 4)
 SELECT v FROM b WHERE k = x'C3B6'

@@ -2,24 +2,17 @@
 //! there, and that shard alone runs the statement. The others would lock the gaps where these ids are not.
 
 use super::all_or_nothing::all_or_nothing;
-use super::gather::select::start;
-use super::gather::source::Sources;
 use super::side_lease::{Beside, UNCOMMITTED};
 use super::streams::ServerConns;
 use super::write::{self, Write};
-use super::{Run, leased};
+use super::{Run, leased, row_locks};
 use crate::session::waiting::unless_ended;
 use crate::session::{Done, Outcome, Session, Stop};
-use catalog::ShardId;
+use catalog::{KeyValue, ShardId};
 use router::Forward;
 use router::args::ParamRef;
-use router::args::text_keys::TextKeys;
-use router::place::key_of;
 use router::plan::named_rows::FindRoute;
-use shard::{RowStream, StreamEnd};
 use std::time::Duration;
-use wire::cells::RowShape;
-use wire::resultset::RowFormat;
 
 /// A transaction of the statement's own takes none.
 const SAVEPOINT: &str = "__shardwright_found";
@@ -33,9 +26,8 @@ pub(super) async fn run(
     run: Run<'_>,
 ) -> Option<Done> {
     let is_own = !s.branches.in_transaction() && s.client.settings.autocommit;
-    // A transaction in vain would use up SET TRANSACTION, and a key in another character set is not exact.
-    if is_own && s.branches.next.is_some() || route.assigns_key() && !s.client.settings.sends_utf8()
-    {
+    // A transaction in vain would use up SET TRANSACTION.
+    if is_own && s.branches.next.is_some() {
         return None;
     }
     let done = async {
@@ -47,13 +39,9 @@ pub(super) async fn run(
             return write_and_commit(s, f, (route, shard), run).await;
         }
         s.branches.transaction.open_explicitly();
-        match lock(s, route, shard).await {
-            Ok(true) => leased::run(s, shard, f.pin, run).await.map(Some),
-            Ok(false) => Ok(None),
-            Err(stop) => {
-                s.check_after_error(&[shard]).await;
-                Err(stop)
-            }
+        match lock(s, route, shard).await? {
+            true => leased::run(s, shard, f.pin, run).await.map(Some),
+            false => Ok(None),
         }
     };
     done.await.transpose()
@@ -111,41 +99,9 @@ async fn find(s: &mut Session, route: &FindRoute) -> Result<Option<ShardId>, Sto
     })
 }
 
-/// Locks the rows in the session's transaction. True if all are still there, and stay under the statement.
+/// True if all the rows are still there, now with locks, and stay under the statement.
 async fn lock(s: &mut Session, route: &FindRoute, shard: ShardId) -> Result<bool, Stop> {
-    let steps = s.branches.steps.clone();
-    let mut sources =
-        Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
-    let work = async {
-        let conn = sources.conn(shard).await?;
-        let mut rows = start(conn, &route.locking, (&[], None)).await?;
-        let mut staying = 0;
-        while rows.next(conn).await? {
-            staying +=
-                usize::from(!route.assigns_key() || stays(route, &rows, &s.worker.text_keys));
-        }
-        match rows.end() {
-            Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
-            _ => Ok(staying == route.rows),
-        }
-    };
-    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
-    s.branches.after_steps(&s.client, done).await
-}
-
-/// True if the current row, which is a sharding key, is what the statement assigns.
-fn stays(route: &FindRoute, rows: &RowStream, text_keys: &TextKeys) -> bool {
-    let (columns, format) = (rows.columns(), RowFormat::Binary);
-    let value = |n: usize| match (
-        columns.get(n),
-        RowShape { columns, format }.cell(rows.row(), n),
-    ) {
-        (Some(column), Ok(cell)) => ParamRef::of_cell(column, cell),
-        _ => ParamRef::Opaque,
-    };
-    let key = route
-        .table
-        .sharding()
-        .and_then(|s| key_of(s, text_keys, value).ok());
-    key.is_some_and(|key| route.keeps(&key))
+    let stays = |key: Option<&[KeyValue]>, _: ParamRef<'_>| route.keeps(key.unwrap_or_default());
+    let staying = row_locks::lock(s, (&route.table, shard), &route.locking, stays).await?;
+    Ok(staying == route.rows)
 }

@@ -39,7 +39,9 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         places.push(part.rows);
     }
     let (mut outcome, said) = match parts.as_slice() {
-        [(shard, request)] if !route.returns_ids && !route.may_skip_ids => {
+        [(shard, request)]
+            if !route.returns_ids && !route.may_skip_ids && route.existing.is_empty() =>
+        {
             let options = RelayOptions {
                 status_set: run.more,
                 insert_id: route.insert_id,
@@ -68,6 +70,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 },
                 traits: run.plan.traits,
                 timestamp: now_text(),
+                existing: route.existing,
             };
             if insert.insert.returning {
                 let returning = Returning {

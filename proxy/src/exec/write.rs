@@ -2,7 +2,7 @@
 
 use super::leased::Answered;
 use super::request::Request;
-use super::{key_moves, row_numbers, transaction};
+use super::{key_moves, row_locks, row_numbers, transaction};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::transaction::Transaction;
@@ -12,6 +12,7 @@ use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{TransactionError, WriteError};
 use router::Traits;
+use router::plan::insert::ExistingRows;
 use shard::ShardError;
 use shard::conn::ServerAnswer;
 use smallvec::SmallVec;
@@ -56,6 +57,8 @@ pub(crate) struct Write {
     pub rows: Vec<Vec<usize>>,
     /// Seconds since the epoch for NOW() and defaults, so that all shards agree.
     pub timestamp: Option<String>,
+    /// Rows that must be there, and are locked first.
+    pub existing: Vec<ExistingRows>,
 }
 
 impl Write {
@@ -74,6 +77,7 @@ impl Write {
             rows: Vec::new(),
             traits,
             timestamp: now_text(),
+            existing: Vec::new(),
         }
     }
 
@@ -274,6 +278,9 @@ async fn at_once(
 }
 
 async fn parts(s: &mut Session, write: &Write, own: bool) -> Result<Carried, Stop> {
+    if !write.existing.is_empty() {
+        Box::pin(row_locks::lock_existing(s, &write.existing)).await?;
+    }
     let (all, mut answers) = (write.parts.len(), Vec::new());
     // Sessions queue for a reference row on the first shard, and hold nothing elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };

@@ -117,6 +117,10 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     if route.replicated {
         put(out, "effect", "the same rows on every shard, counted once");
     }
+    for rows in &route.existing {
+        let shard = cx.catalog.shard_name(rows.shard);
+        put(out, &format!("must be on {shard}"), rows.locking.as_str());
+    }
     for part in &route.parts {
         let shard = cx.catalog.shard_name(part.shard);
         put(

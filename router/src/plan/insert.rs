@@ -1,6 +1,7 @@
 //! INSERT and REPLACE into sharded and reference tables: which row goes where, which ids are needed.
 
 mod duplicate;
+mod existing;
 mod gives_id;
 mod nulls;
 mod of_query;
@@ -26,6 +27,7 @@ use sql::lexer::Token;
 use std::sync::Arc;
 
 pub(super) use duplicate::check_on_duplicate;
+pub use existing::{ExistingRows, given_id};
 pub use gives_id::GivenIds;
 pub(super) use gives_id::gives_id;
 pub(super) use of_query::columns_of_query;
@@ -49,6 +51,8 @@ pub struct InsertPlan {
     /// Values that each row must have.
     width: usize,
     nulls: Option<Box<nulls::Nulls>>,
+    /// ON DUPLICATE KEY UPDATE gives a row the id or the sharding key of one whose id may be given.
+    assigns_given: bool,
 }
 
 /// Plans an INSERT or REPLACE.
@@ -176,7 +180,7 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
     };
     let place = |name: &str| columns.iter().position(|c| c.is_name(name));
     let auto = table.auto_increment.as_ref().map(|a| place(&a.column));
-    let mut key = SmallVec::new();
+    let (mut key, mut assigns_given) = (SmallVec::new(), false);
     if let Some(s) = table.sharding() {
         for k in &s.key {
             let at = place(&k.name);
@@ -190,7 +194,7 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
             }
             key.push(at);
         }
-        check_on_duplicate(read, table, insert)?;
+        assigns_given = duplicate::assigns_given(read, table, insert)?;
     } else if let Some(function) = unknown_in_rows(read, insert) {
         return Err(WriteError::ReferenceFunction { function }.into());
     }
@@ -203,6 +207,7 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
         auto,
         width,
         nulls: None,
+        assigns_given,
     })
 }
 

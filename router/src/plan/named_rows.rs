@@ -50,11 +50,6 @@ pub struct FindRoute {
 }
 
 impl FindRoute {
-    /// True if the statement gives values to columns of the sharding key.
-    pub fn assigns_key(&self) -> bool {
-        !self.assigned.is_empty()
-    }
-
     /// True if a row with this sharding key has it afterwards too.
     pub fn keeps(&self, key: &[KeyValue]) -> bool {
         self.assigned
@@ -106,11 +101,21 @@ impl Read<'_> {
 }
 
 /// The column that no two rows of any shards have the same value in, though it is not their sharding key.
-fn unique_id(table: &Table) -> Option<&str> {
+pub(super) fn unique_id(table: &Table) -> Option<&str> {
     let id = table.sequence_key()?;
     let mut keys = table.definition.unique_keys.iter();
     keys.any(|k| matches!(&k.columns[..], [one] if one.is_name(id)))
         .then_some(id)
+}
+
+/// Reads some columns of the rows with these values in the column `id`, whatever sql_select_limit is.
+pub(super) fn select_by_ids(table: &Table, columns: &[&str], (id, ids): (&str, &[i128])) -> String {
+    let (columns, table, id) = (quote_names(columns), table.name.quoted(), quote_name(id));
+    let list = Vec::from_iter(ids.iter().map(i128::to_string)).join(", ");
+    format!(
+        "SELECT {columns} FROM {table} WHERE {id} IN ({list}) LIMIT {}",
+        ids.len()
+    )
 }
 
 /// `None` if a column of the sharding key gets anything but a value.
@@ -208,14 +213,8 @@ impl NamedRows {
         if ids.is_empty() || shards.len() < 2 {
             return None;
         }
-        let key = quote_names(table.sharding()?.key.iter().map(|k| &k.name));
-        let (name, column) = (table.name.quoted(), quote_name(unique_id(table)?));
-        let list = Vec::from_iter(ids.iter().map(i128::to_string)).join(", ");
-        // The LIMIT overrides sql_select_limit.
-        let select = format!(
-            "SELECT {key} FROM {name} WHERE {column} IN ({list}) LIMIT {}",
-            ids.len()
-        );
+        let key = Vec::from_iter(table.sharding()?.key.iter().map(|k| &*k.name));
+        let select = select_by_ids(table, &key, (unique_id(table)?, &ids));
         let lock = self
             .lock
             .map_or(b"FOR UPDATE".to_vec(), |l| l.words(args.text, args.tokens));

@@ -1,6 +1,7 @@
 //! ON DUPLICATE KEY UPDATE of columns that say where a row is: object-relational mappers set every column,
 //! and the key to what it is.
 
+use super::existing::given_id;
 use super::row_alias::column_given;
 use crate::Refusal;
 use crate::plan::Read;
@@ -28,8 +29,20 @@ pub(in crate::plan) fn check_on_duplicate(
     table: &Table,
     insert: &Insert,
 ) -> Result<(), Refusal> {
+    match assigns_given(read, table, insert)? {
+        true => Err(given_id(table)),
+        false => Ok(()),
+    }
+}
+
+/// The same; true if that holds only where the ids that it gives are those of rows with its sharding keys.
+pub(super) fn assigns_given(
+    read: Read<'_>,
+    table: &Table,
+    insert: &Insert,
+) -> Result<bool, Refusal> {
     let Some(s) = table.sharding() else {
-        return Ok(());
+        return Ok(false);
     };
     let id = table.sequence_key();
     let is_id = |c: &str| id.is_some_and(|id| c.is_name(id));
@@ -38,30 +51,25 @@ pub(in crate::plan) fn check_on_duplicate(
     // Rows that are duplicates by a key with the sharding key in it have an equal one, and stay there. An
     // id that the statement gives may be that of a row with another.
     let is_equal = !id.is_some_and(|id| may_give(insert, table, id));
+    let mut assigns_given = false;
     for column in insert.on_duplicate.iter().flatten() {
         let is_key = s.key_index(column).is_some();
         if !is_key && !is_id(column) {
             continue;
         }
         let how = assigned(read, (insert, table), column, !is_key || is_auto(column));
-        let stays = match how {
-            Assigned::Itself => true,
-            // A new id is as good as the old one.
-            Assigned::Given => is_equal,
-            Assigned::Other => false,
-        };
         let (column, table) = (column.clone(), table.name.to_string());
-        match (stays, is_key) {
-            (true, _) => {}
-            (false, true) if how == Assigned::Given => {
-                let column = id.unwrap_or_default().to_string();
-                return Err(InsertError::GivenId { column, table }.into());
+        match how {
+            Assigned::Itself => {}
+            // A new id is as good as the old one.
+            Assigned::Given => assigns_given |= !is_equal,
+            Assigned::Other if is_key => {
+                return Err(InsertError::DuplicateKeyUpdated { column, table }.into());
             }
-            (false, true) => return Err(InsertError::DuplicateKeyUpdated { column, table }.into()),
-            (false, false) => return Err(InsertError::GivenIdUpdated { column, table }.into()),
+            Assigned::Other => return Err(InsertError::GivenIdUpdated { column, table }.into()),
         }
     }
-    Ok(())
+    Ok(assigns_given)
 }
 
 /// False if all rows leave a column out, or have NULL or DEFAULT for it.

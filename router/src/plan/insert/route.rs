@@ -1,6 +1,6 @@
 //! Values of one execution of an INSERT: ids of its rows, and the shard of each.
 
-use super::{InsertPlan, Part, PartSql};
+use super::{ExistingRows, InsertPlan, Part, PartSql};
 use crate::Refusal;
 use crate::args::{Args, ParamRef, Source};
 use crate::plan::RouteContext;
@@ -58,6 +58,8 @@ pub struct InsertRoute {
     pub returns_ids: bool,
     /// Of several rows with generated ids some may be there already: which ids are stored is looked up.
     pub may_skip_ids: bool,
+    /// Rows whose ids it gives: they are locked first, and it is refused unless all are there.
+    pub existing: Vec<ExistingRows>,
 }
 
 impl InsertPlan {
@@ -138,14 +140,7 @@ impl InsertPlan {
         ids: &RowIds,
         generated: &[u64],
     ) -> Result<InsertRoute, Refusal> {
-        if let (Some(id), Some(_), false) = (
-            self.table.sequence_key(),
-            ids.given_max,
-            cx.session.explicit_ids,
-        ) {
-            let (column, table) = (id.to_string(), self.table.name.to_string());
-            return Err(InsertError::GivenId { column, table }.into());
-        }
+        let existing = self.existing_rows(cx, ids)?;
         let placed = self.place(cx, ids, generated)?;
         if placed.len() > 1 {
             check_write(self.traits, cx.session)?;
@@ -170,7 +165,8 @@ impl InsertPlan {
         Ok(InsertRoute {
             parts,
             replicated,
-            insert_id: insert_id.filter(|_| self.row_count() > 1),
+            insert_id: insert_id.filter(|_| self.row_count() > 1 || !existing.is_empty()),
+            existing,
             returns_ids: self.returns_ids(ids),
             may_skip_ids: self.may_leave_ids(ids)
                 && self.row_count() > 1

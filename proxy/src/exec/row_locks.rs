@@ -1,0 +1,86 @@
+//! Rows are locked by their ids in the session's transaction, ahead of a statement that relies on their being
+//! on a shard, with certain sharding keys.
+
+use super::gather::select::start;
+use super::gather::source::Sources;
+use crate::session::{Session, Stop};
+use catalog::{KeyType, KeyValue, ShardId, Table};
+use router::args::ParamRef;
+use router::place::key_of;
+use router::plan::insert::{ExistingRows, given_id};
+use shard::StreamEnd;
+use wire::cells::RowShape;
+use wire::resultset::RowFormat;
+
+/// Runs a locking read whose first columns are a sharding key, and counts the rows that are `wanted`. That
+/// gets the key, if it is known exactly, and the value of the last column.
+pub(super) async fn lock(
+    s: &mut Session,
+    (table, shard): (&Table, ShardId),
+    locking: &[u8],
+    wanted: impl Fn(Option<&[KeyValue]>, ParamRef<'_>) -> bool,
+) -> Result<usize, Stop> {
+    let sharding = table.sharding().filter(|sharding| {
+        let has_texts = sharding
+            .key
+            .iter()
+            .any(|k| matches!(k.kind, KeyType::Text { .. }));
+        !has_texts || s.client.settings.sends_utf8()
+    });
+    let steps = s.branches.steps.clone();
+    let mut sources =
+        Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
+    let work = async {
+        let conn = sources.conn(shard).await?;
+        let (mut rows, mut count) = (start(conn, locking, (&[], None)).await?, 0);
+        while rows.next(conn).await? {
+            let (columns, format) = (rows.columns(), RowFormat::Binary);
+            let value = |n: usize| match (
+                columns.get(n),
+                RowShape { columns, format }.cell(rows.row(), n),
+            ) {
+                (Some(column), Ok(cell)) => ParamRef::of_cell(column, cell),
+                _ => ParamRef::Opaque,
+            };
+            let key =
+                sharding.and_then(|sharding| key_of(sharding, &s.worker.text_keys, value).ok());
+            count += usize::from(wanted(
+                key.as_deref(),
+                value(columns.len().saturating_sub(1)),
+            ));
+        }
+        match rows.end() {
+            Some(StreamEnd::Err(err)) => Err(Stop::Server(err.clone())),
+            _ => Ok(count),
+        }
+    };
+    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
+    let done = s.branches.after_steps(&s.client, done).await;
+    if matches!(done, Err(Stop::Server(_) | Stop::Error(_))) {
+        s.check_after_error(&[shard]).await;
+    }
+    done
+}
+
+/// Locks the rows whose ids an upsert gives; an error unless all are there.
+pub(super) async fn lock_existing(s: &mut Session, all: &[ExistingRows]) -> Result<(), Stop> {
+    for rows in all {
+        let is_as_given = |key: Option<&[KeyValue]>, id: ParamRef<'_>| match (key, id) {
+            (Some(key), ParamRef::Int(id)) => {
+                rows.keys.get(&id).is_some_and(|given| given[..] == *key)
+            }
+            _ => false,
+        };
+        let found = lock(
+            s,
+            (&rows.table, rows.shard),
+            rows.locking.as_bytes(),
+            is_as_given,
+        )
+        .await?;
+        if found != rows.keys.len() {
+            return Err(given_id(&rows.table).into());
+        }
+    }
+    Ok(())
+}
