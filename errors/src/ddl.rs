@@ -42,6 +42,11 @@ area! {
         "CREATE TABLE ... SELECT over several shards cannot give {table} a PARTITION BY; create it, then \
          INSERT the rows";
 
+    /// The columns of such a table are found by way of a temporary one, which a server has refused for this.
+    SelectWithOption { table: String, option: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "CREATE TABLE ... SELECT over several shards or from temporary tables cannot make {table} with \
+         {option}; create it, then INSERT the rows, or add that by ALTER TABLE afterwards";
+
     /// Servers of other versions or settings would compare the texts of one table differently.
     CollationDiffers { charset: String, one: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "the character set {charset} means {one} on one shard and {other} on another; write COLLATE and \

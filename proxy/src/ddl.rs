@@ -34,6 +34,7 @@ mod temporary;
 mod triggers;
 mod turn;
 mod under_locks;
+mod unfilled;
 mod users;
 mod views;
 

@@ -167,6 +167,10 @@ pub(crate) fn plan(
     lexed.key.push(client.settings.mode.bits());
     let database = client.database.name().unwrap_or_default();
     lexed.key.extend_from_slice(database.as_bytes());
+    if client.turns.filling.is_some() {
+        // Its catalog has a table that others must not find.
+        return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
+    }
     if let Some(plan) = worker.plans.borrow_mut().get(&lexed.key) {
         return plan;
     }

@@ -5,9 +5,10 @@
 //! to send statements on single tables, in whatever syntax, to the shard that has them all.
 
 use crate::analyze::scope::is_system_schema;
+use crate::plan::ddl::text::is_filling;
 use crate::traits::is_word;
 use crate::views;
-use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use catalog::{Catalog, Job, Placement, ShardId, Table, TableName};
 use smallvec::SmallVec;
 use sql::Statement;
 use sql::ident::name_of;
@@ -64,13 +65,13 @@ pub fn named(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[T
         let second = if dot { tokens.get(i + 1) } else { None };
         if let Some(second) = second.and_then(|t| name_of(text, *t)) {
             if catalog.databases.contains_key(&name) {
-                out.look_up(catalog, &name, &second);
+                out.look_up(catalog, (&name, &second), || true);
             } else if !is_system_schema(&name) && stands_for_table(text, tokens, i - 1) {
                 out.unknown.get_or_insert(TableName::new(&name, second));
             }
         }
         if let Some(d) = database.filter(|_| !is_in_database(catalog, text, tokens, i - 1)) {
-            out.look_up(catalog, d, &name);
+            out.look_up(catalog, (d, &name), || may_be_table(text, tokens, i - 1));
         }
     }
     out
@@ -82,6 +83,39 @@ fn is_in_database(catalog: &Catalog, text: &[u8], tokens: &[Token], at: usize) -
     let dot = before(1).is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
     let database = before(2).filter(|_| dot).and_then(|t| name_of(text, *t));
     database.is_some_and(|d| catalog.databases.contains_key(&d))
+}
+
+/// False if the name at an index is certainly no table, by the clause that it stands in.
+fn may_be_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    let is_dot = |i: usize| tokens[i].kind == TokenKind::Op(Op::Dot);
+    let is = |i: usize, words: &[&[u8]]| words.iter().any(|w| is_word(text, tokens[i], w));
+    if at > 1 && is_dot(at - 1) && name_of(text, tokens[at - 2]).is_some() {
+        // `FROM .t` is one.
+        return stands_for_table(text, tokens, at - 1);
+    }
+    let (mut depth, mut is_inside) = (0usize, false);
+    for i in (0..at).rev() {
+        match tokens[i].kind {
+            TokenKind::Op(Op::RParen) => depth += 1,
+            TokenKind::Op(Op::LParen) if depth == 0 => is_inside = true,
+            TokenKind::Op(Op::LParen) => depth -= 1,
+            // ON DUPLICATE KEY UPDATE and USE INDEX FOR ORDER BY begin no clause of their own.
+            _ if depth > 0 || i > 0 && (is_dot(i - 1) || is(i - 1, &[b"KEY", b"FOR"])) => {}
+            _ if is(i, &[b"FROM", b"UPDATE", b"TABLE", b"TABLES", b"DELETE"]) => return true,
+            _ if is(i, &[b"INSERT", b"REPLACE", b"INTO"]) => return !is_inside,
+            _ if is(
+                i,
+                &[
+                    b"SELECT", b"WHERE", b"SET", b"VALUES", b"HAVING", b"GROUP", b"ORDER",
+                ],
+            ) =>
+            {
+                return false;
+            }
+            _ => {}
+        }
+    }
+    true
 }
 
 /// True if the name at an index stands where only a table can: its first part is a database then.
@@ -291,12 +325,19 @@ impl Named {
         out
     }
 
-    fn look_up(&mut self, catalog: &Catalog, database: &str, name: &str) {
+    fn look_up(
+        &mut self,
+        catalog: &Catalog,
+        (database, name): (&str, &str),
+        may_be_table: impl Fn() -> bool,
+    ) {
         if let Some(table) = catalog.table(database, name) {
             self.add(catalog, table);
         } else if !catalog.jobs.is_empty() {
             let wanted = TableName::new(database, name);
-            if catalog.jobs.values().any(|j| j.objects.contains(&wanted)) {
+            // Filling may take hours: columns and aliases of that name must go on working.
+            let makes = |j: &Job| j.objects.contains(&wanted) && (!is_filling(j) || may_be_table());
+            if catalog.jobs.values().any(makes) {
                 self.pending = Some(wanted);
             }
         }

@@ -398,6 +398,9 @@ impl Read<'_> {
             | Statement::Load(_)
             | Statement::Do
             | Statement::Other => self.rows(statement),
+            Statement::LockTables | Statement::Set(_) if self.names.pending.is_some() => {
+                self.rows(statement)
+            }
             Statement::LockTables => self.lock_tables(statement),
             Statement::Handler => self.rows(statement).map(|p| pinned(p, Pin::Handler)),
             Statement::Show(show) => self.show(show),

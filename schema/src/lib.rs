@@ -25,6 +25,6 @@ pub mod weights;
 pub mod written;
 
 pub use difference::difference;
-pub use quoting::with_backticks;
+pub use quoting::{for_mode, with_backticks};
 pub use read::{TableInfo, TableInfos};
 pub use redefine::{is_current, redefined};

@@ -1,7 +1,7 @@
-//! SHOW CREATE TABLE of a connection with ANSI_QUOTES, which writes names as "x", as other connections have
-//! it.
+//! Quotes in SHOW CREATE TABLE and sql_mode: names follow ANSI_QUOTES, texts have backslash escapes always.
 
-use sql::ident::{name_of, quote_name};
+use sql::ident::{name_of, quote_name, quote_string};
+use sql::literal::unescape;
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, TokenKind};
 
@@ -30,6 +30,26 @@ pub fn with_backticks(create: String) -> String {
         }
     }
     String::from_utf8_lossy(&splices.apply(create.as_bytes())).into_owned()
+}
+
+/// A definition with names in backticks, as a session with this mode has to write it.
+pub fn for_mode(definition: &str, mode: LexMode) -> String {
+    let (text, shown) = (definition.as_bytes(), LexMode::default());
+    if !mode.no_backslash_escapes {
+        return definition.to_string();
+    }
+    let lexed = Lexed::new(text, shown, Flavor::default()).unwrap_or_default();
+    let mut splices = Splices::default();
+    for t in lexed.tokens.iter().filter(|t| t.kind == TokenKind::Str) {
+        let literal = text.get(t.range()).filter(|l| l.contains(&b'\\'));
+        if let Some(value) = literal.and_then(|l| unescape(l, shown)) {
+            splices.replace(
+                t.range(),
+                quote_string(&String::from_utf8_lossy(&value), true),
+            );
+        }
+    }
+    String::from_utf8_lossy(&splices.apply(text)).into_owned()
 }
 
 #[cfg(test)]

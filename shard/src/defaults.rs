@@ -56,6 +56,9 @@ const OTHERS: [&str; 5] = [
     "init_connect",
 ];
 
+/// MySQL has it since 8.0.30. Without it, an AUTO_INCREMENT key that a server makes up is seen nowhere.
+const SHOWS_MADE_KEYS: &str = "show_gipk_in_create_table_and_information_schema";
+
 /// Zones are compared by what they make of a day in each half of the year: SYSTEM may be +00:00.
 const ZONE: &str = "CONCAT(CONVERT_TZ('2026-01-15', @@GLOBAL.time_zone, '+00:00'), \
      CONVERT_TZ('2026-07-15', @@GLOBAL.time_zone, '+00:00'))";
@@ -77,14 +80,19 @@ impl ServerDefaults {
         let names = Vec::from_iter(required.chain(ALIKE).chain(OTHERS).chain([isolation]));
         let list = String::from_iter(names.iter().map(|name| format!(", @@GLOBAL.{name}")));
         // Without LIMIT, sql_select_limit would count.
+        let last = format!("/*!80030 , @@GLOBAL.{SHOWS_MADE_KEYS} */");
         let answer = conn
-            .run(&format!("SELECT VERSION(), {ZONE}{list} LIMIT 1"))
+            .run(&format!("SELECT VERSION(), {ZONE}{list} {last} LIMIT 1"))
             .await?;
         let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
         let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
         let version = row.next().unwrap_or_default();
         let zone = row.next().unwrap_or_default();
-        let values = names.into_iter().zip(row).collect();
+        let values = names
+            .into_iter()
+            .chain([SHOWS_MADE_KEYS])
+            .zip(row)
+            .collect();
         Ok(Self {
             version,
             values,
@@ -149,6 +157,11 @@ impl ServerDefaults {
                     good[0]
                 ));
             }
+        }
+        if ["0", "OFF"].contains(&self.get(SHOWS_MADE_KEYS)) {
+            return Some(format!(
+                "its {SHOWS_MADE_KEYS} is 0 and must be 1: shards would give the same my_row_id unseen"
+            ));
         }
         if LexMode::has_bracket_quotes(self.sql_mode()) {
             return Some("its sql_mode has MSSQL, whose names the proxies do not read".to_string());

@@ -300,7 +300,6 @@ async fn what_was_said_of_later_transactions_is_for_the_next_one() {
 async fn nothing_goes_on_for_a_session_that_was_ended() {
     let (mut c, db) = eight().await;
     let mut other = more(shared().port, &db).await;
-    // The table is made before its rows are there.
     let made = "CREATE TABLE made AS SELECT k, SLEEP(0.3) FROM t";
     assert!(killed(&mut c, &mut other, made).await > 0);
     assert_eq!(error_of(&mut c, "SELECT * FROM made").await.0, 1146);

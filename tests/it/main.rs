@@ -30,6 +30,7 @@ mod error_catalogue;
 mod escapes;
 mod explain;
 mod failures;
+mod filled;
 mod folder;
 mod forbidden_by_rows;
 mod frozen;

@@ -3,7 +3,7 @@
 use super::Change;
 use crate::exec::Run;
 use crate::session::Stop;
-use catalog::{Change as Proposal, Placement, Table};
+use catalog::{Change as Proposal, Placement, Table, TableId};
 use errors::InsertError;
 use meta_client::MetaError;
 
@@ -25,10 +25,12 @@ impl Change<'_> {
         if next <= 1 {
             return Ok(());
         }
-        // The catalog knows its number by now.
-        let Some(table) = self.find(&table.name) else {
+        // The catalog knows its number by now, unless it is still to be filled and has one of its own.
+        let known = self.find(&table.name);
+        let table = known.as_deref().unwrap_or(table);
+        if table.id == TableId(0) {
             return Ok(());
-        };
+        }
         let raise = Proposal::RaiseSequence {
             table: table.id,
             next,

@@ -59,13 +59,24 @@ impl Change<'_> {
                 return Err(DdlError::ReplaceSharded { table }.into());
             }
         }
-        let rule = self.rule_for(t, &name, run.text)?;
-        let (shards, by) = self.placement_for(t, &name, rule, run)?;
-        if let Some(old) = self.find(&name) {
+        let (sql, placed) = self.text_and_place(t, &name, run).await?;
+        self.make_table(t, (name, &sql), placed, run).await
+    }
+
+    /// The text that makes the table, the shards that get it and what it is to be, if all that is allowed.
+    pub(super) async fn text_and_place(
+        &mut self,
+        t: &CreateTable,
+        name: &TableName,
+        run: Run<'_>,
+    ) -> Result<(String, (Vec<ShardId>, Wanted)), Stop> {
+        let rule = self.rule_for(t, name, run.text)?;
+        let (shards, by) = self.placement_for(t, name, rule, run)?;
+        if let Some(old) = self.find(name) {
             check_replaced(&old, &shards)?;
         }
         for fk in &t.foreign_keys {
-            self.check_new_reference(&name, &by, fk)?;
+            self.check_new_reference(name, &by, fk)?;
         }
         let is_reference = matches!(by, Wanted::Like(Placement::Reference));
         check_definition(run.text, &run.lexed.tokens, is_reference)?;
@@ -73,11 +84,11 @@ impl Change<'_> {
         if let Some(range) = t.clause.clone() {
             splices.replace(range, "");
         }
-        let sql = match self.spelled_out(t, &name, &shards).await? {
+        let sql = match self.spelled_out(t, name, &shards).await? {
             Some(sql) => sql,
             None => String::from_utf8_lossy(&splices.apply(run.text)).into_owned(),
         };
-        self.make_table(t, (name, &sql), (shards, by), run).await
+        Ok((sql, (shards, by)))
     }
 
     /// Runs the job that makes it with this text on these shards.
@@ -156,7 +167,7 @@ impl Change<'_> {
     }
 
     /// Those that have a table of this name, whatever the catalog says.
-    async fn shards_with(
+    pub(super) async fn shards_with(
         &self,
         name: &TableName,
         shards: &[ShardId],
@@ -336,7 +347,7 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
-    fn spread(&self) -> Option<Spread> {
+    pub(super) fn spread(&self) -> Option<Spread> {
         match self {
             Wanted::Like(placement) => Spread::of(placement),
             Wanted::Rule(_) => Some(Spread::Parts),

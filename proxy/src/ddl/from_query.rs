@@ -2,10 +2,13 @@
 //! looks like, the table is made, and it is filled as by INSERT ... SELECT.
 
 use super::Change;
+use super::unfilled::Unfilled;
 use crate::exec::gather::definition;
-use crate::exec::{self, Run, rows, transaction};
+use crate::exec::statement_variables::while_set;
+use crate::exec::{self, Run, rows};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{Done, Session, Stop};
+use crate::worker::texts::Assigned;
 use catalog::{ShardId, TableName};
 use errors::DdlError;
 use router::names::{Common, named};
@@ -13,12 +16,28 @@ use router::plan::ddl::text::NewTable;
 use router::traits::is_word;
 use router::{Plan, Refusal};
 use sql::cursor::Cursor;
-use sql::ddl::CreateTable;
+use sql::ddl::{CreateTable, Ddl};
 use sql::insert::InsertVerb;
-use sql::splice::{Splices, excerpt};
+use sql::splice::{Splices, excerpt, without_version_marks};
 use sql::{LexMode, Lexed, TokenRange};
 use std::borrow::Cow;
 use wire::reply::OkPacket;
+
+/// What servers have against a temporary table with one of [`NOT_TEMPORARY`].
+const NO_TEMPORARY: [u16; 7] = [1005, 1031, 1478, 1796, 3500, 3833, 4047];
+
+/// Words of a definition that only permanent tables can have.
+const NOT_TEMPORARY: [&str; 9] = [
+    "FULLTEXT",
+    "COMPRESSED",
+    "KEY_BLOCK_SIZE",
+    "TABLESPACE",
+    "COMPRESSION",
+    "ENCRYPTION",
+    "ENCRYPTED",
+    "PAGE_COMPRESSED",
+    "DIRECTORY",
+];
 
 /// The statement in parts.
 pub(super) struct Parts {
@@ -48,7 +67,45 @@ pub(super) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
         let table = name.to_string();
         return Some(Err(DdlError::SelectIntoPartitioned { table }.into()));
     }
-    Some(make(s, t, &parts, run).await)
+    let (text, settings) = (parts.text_to_cut(run), for_definition(s, true));
+    let run = Run { text: &text, ..run };
+    Some(while_set(s, &settings, async |s| make(s, t, &parts, run).await).await)
+}
+
+impl Parts {
+    /// The statement, in which no comment for certain versions reaches over the place where it is cut.
+    pub(super) fn text_to_cut<'t>(&self, run: Run<'t>) -> Cow<'t, [u8]> {
+        let without = without_version_marks(run.text, &run.lexed.tokens);
+        // Those of the query alone stay: they are in the names of columns.
+        match without.get(..self.query) == run.text.get(..self.query) {
+            true => run.text.into(),
+            false => without,
+        }
+    }
+
+    /// The refusal in place of an error that is about the temporary table which stands for the new one.
+    pub(super) fn explain(&self, stop: Stop, run: Run<'_>) -> Stop {
+        let head = run.lexed.tokens.iter();
+        let head = head.take_while(|t| (t.start as usize) < self.query);
+        let has = |word: &&str| head.clone().any(|t| is_word(run.text, *t, word.as_bytes()));
+        match (&stop, NOT_TEMPORARY.into_iter().find(has)) {
+            (Stop::Server(err), Some(option)) if NO_TEMPORARY.contains(&err.code) => {
+                let table = self.name.to_string();
+                DdlError::SelectWithOption { table, option }.into()
+            }
+            _ => stop,
+        }
+    }
+}
+
+/// Settings under which a temporary table shows a definition that another one can be made by.
+pub(super) fn for_definition(s: &Session, is_permanent: bool) -> Assigned {
+    let engine = s.client.settings.all.get("default_storage_engine");
+    let engine = engine.unwrap_or("@@GLOBAL.default_storage_engine");
+    let engine = is_permanent.then_some(("default_tmp_storage_engine", engine));
+    let all = engine.into_iter().chain([("sql_quote_show_create", "1")]);
+    all.map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect()
 }
 
 /// True if the default shard of the new table has all of it, and all that the query from token `at` reads.
@@ -84,7 +141,14 @@ pub(super) async fn run_temporary(
     if t.if_not_exists || t.or_replace {
         return None;
     }
-    Some(make_temporary(s, &parts, home, run).await)
+    let (text, settings) = (parts.text_to_cut(run), for_definition(s, false));
+    let run = Run { text: &text, ..run };
+    Some(
+        while_set(s, &settings, async |s| {
+            make_temporary(s, &parts, home, run).await
+        })
+        .await,
+    )
 }
 
 /// The statement in parts, and the token at which its query begins.
@@ -132,18 +196,13 @@ async fn make_temporary(s: &mut Session, parts: &Parts, home: ShardId, run: Run<
 }
 
 async fn make(s: &mut Session, t: &CreateTable, parts: &Parts, run: Run<'_>) -> Done {
-    let (definition, columns) = definition_of(s, parts, &temporary(t, run), run).await?;
+    let found = definition_of(s, parts, &temporary(t, run), run).await;
+    let (definition, columns) = found.map_err(|stop| parts.explain(stop, run))?;
     let definition = with_rule(&definition, t, run);
     let text = NewTable::default().text(&parts.name.quoted(), &definition);
-    create(s, &text, run).await?;
-    let filled = fill(s, parts, &columns, run).await;
-    if filled.as_ref().is_ok_and(|outcome| outcome.error.is_none()) {
-        // Without autocommit too: it is one with the table.
-        transaction::commit_all(s).await?;
-        return filled;
-    }
-    drop_unfilled(s, t).await;
-    filled
+    let made = create_unfilled(s, &text, run).await?;
+    made.fill(s, async |s| fill(s, parts, &columns, run).await)
+        .await
 }
 
 /// What the temporary table that `create` makes is like, and the columns of its query.
@@ -198,17 +257,27 @@ fn without_parentheses<'a>(parts: &Parts, run: Run<'a>) -> Cow<'a, [u8]> {
     }
 }
 
-/// As on one server, a table without its rows does not stay.
-pub(super) async fn drop_unfilled(s: &mut Session, t: &CreateTable) {
-    s.branches.rollback_all().await;
-    let tables = std::slice::from_ref(&t.table);
-    s.client.info.set_cleaning_up(true);
-    let mut change = Change::of(s);
-    let dropped = tokio::time::timeout(change.patience(), change.drop_tables(tables, true)).await;
-    s.client.info.set_cleaning_up(false);
-    if !matches!(dropped, Ok(Ok(()))) {
-        tracing::warn!(table = %t.table, "a new table whose rows could not be written stays");
-    }
+/// Makes the statement's table by a text without its query, to be filled.
+pub(super) async fn create_unfilled(
+    s: &mut Session,
+    text: &str,
+    run: Run<'_>,
+) -> Result<Unfilled, Stop> {
+    let statement = run.text;
+    with_plan(s, text.as_bytes(), run, async |s, run| {
+        match &run.plan.plan {
+            Plan::Ddl(d) => {
+                let Ddl::CreateTable(t) = &d.ddl else {
+                    return Err(Refusal::syntax("no CREATE TABLE").into());
+                };
+                s.client.authorize(run.catalog, &run.plan.privileges)?;
+                Box::pin(Change::of(s).make_unfilled(t, statement, run)).await
+            }
+            Plan::Refuse(r) => Err(r.clone().into()),
+            _ => Err(Refusal::syntax("no CREATE TABLE").into()),
+        }
+    })
+    .await
 }
 
 /// Makes the statement's table by another text; gives what the shards said.
@@ -243,7 +312,7 @@ async fn with_plan<T>(
     let mut lexed = Lexed::default();
     let read = lexed.read(text, mode, flavor);
     read.map_err(Refusal::syntax)?;
-    let catalog = s.worker.catalog();
+    let catalog = s.client.catalog(&s.worker);
     let plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     let inner = Run {
         text,

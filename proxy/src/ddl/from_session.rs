@@ -2,8 +2,9 @@
 //! assigns user variables. That connection may make no permanent table. So the statement runs there for a
 //! temporary one, once, and the new table gets its definition and its rows.
 
-use super::from_query::{create, drop_unfilled, is_of_one_shard, parts_of};
+use super::from_query::{create_unfilled, for_definition, is_of_one_shard, parts_of};
 use super::{Change, answer};
+use crate::exec::statement_variables::while_set;
 use crate::exec::{Run, leased, transaction, user_variables};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{Done, Outcome, Session, Stop};
@@ -37,16 +38,19 @@ pub(super) async fn run(
     {
         return None;
     }
+    let (text, settings) = (parts.text_to_cut(run), for_definition(s, true));
+    let run = Run { text: &text, ..run };
     let interim = quote_qualified(&name.database, INTERIM);
     let new = NewTable {
         temporary: true,
         ..NewTable::default()
     };
     let text = new.text(&interim, behind_name(s, run)?);
-    let made = async {
+    let made = async |s: &mut Session| {
         check_definition(run.text, &run.lexed.tokens, false)?;
         transaction::commit_all(s).await?;
-        let (ok, warnings) = run_query(s, home, &text, run).await?;
+        let ran = run_query(s, home, &text, run).await;
+        let (ok, warnings) = ran.map_err(|stop| parts.explain(stop, run))?;
         let insert_id = s.branches.held(home)?.conn()?.last_insert_id().await?;
         let copied = copy(s, t, (home, &interim), run).await;
         s.branches
@@ -55,12 +59,12 @@ pub(super) async fn run(
             .drop_temporary_tables(&[interim])
             .await?;
         transaction::commit_all(s).await?;
-        copied.map(|()| Outcome {
+        copied.map(|_| Outcome {
             insert_id,
             ..answer(s, ok, warnings, run)
         })
     };
-    Some(made.await)
+    Some(while_set(s, &settings, made).await)
 }
 
 /// The text behind the name of the new table.
@@ -108,25 +112,29 @@ async fn copy(
     t: &CreateTable,
     (home, interim): (ShardId, &str),
     run: Run<'_>,
-) -> Result<(), Stop> {
+) -> Done {
     let made = TableName::new(Change::of(s).full_name(&t.table)?.database, INTERIM);
     let conn = s.branches.held(home)?.conn()?;
     let definition = schema::exact::definition(conn, &made).await?;
     let table = t.table.quoted();
-    let text = NewTable::default().text(&table, schema::shown::behind_name(&definition));
-    create(s, &text, run).await?;
-    let (_, made) = Change::of(s).table(&t.table)?;
-    let columns = made.definition.columns.iter();
+    let definition = schema::for_mode(
+        schema::shown::behind_name(&definition),
+        s.client.settings.mode,
+    );
+    let made = create_unfilled(s, &NewTable::default().text(&table, &definition), run).await?;
+    let columns = made.table.definition.columns.iter();
     let stored = quote_names(columns.filter(|c| c.generated.is_none()).map(|c| &c.name));
-    let copied = leased::ask_by(s, home, async |conn| {
-        conn.copy_rows(interim, &table, &stored).await
-    });
-    if let Err(e) = copied.await {
-        s.check_after_error(&[home]).await;
-        drop_unfilled(s, t).await;
-        return Err(e.into());
-    }
-    // Without autocommit it has begun a transaction.
-    s.branches.release_idle();
-    Ok(())
+    let rows = async |s: &mut Session| {
+        let copied = leased::ask_by(s, home, async |conn| {
+            conn.copy_rows(interim, &table, &stored).await
+        });
+        if let Err(e) = copied.await {
+            s.check_after_error(&[home]).await;
+            return Err(e.into());
+        }
+        // Without autocommit it has begun a transaction.
+        s.branches.release_idle();
+        Ok(Outcome::nothing())
+    };
+    made.fill(s, rows).await
 }

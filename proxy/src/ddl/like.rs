@@ -32,6 +32,7 @@ impl Change<'_> {
             if_not_exists: t.if_not_exists,
             ..NewTable::default()
         };
+        let definition = definition.map(|d| schema::for_mode(&d, self.client.settings.mode));
         Ok(definition.map(|definition| new.text(&name.quoted(), &definition)))
     }
 }

@@ -37,8 +37,14 @@ pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>
     };
     transaction::commit_all(s).await?;
     let mut change = Change::of(s);
-    let catalog = change.propose(command).await?;
-    change.followed(catalog.epoch).await;
+    let is_done = match &command {
+        Command::AbandonJob { job } => Box::pin(change.cancel_filling(*job)).await,
+        _ => false,
+    };
+    if !is_done {
+        let catalog = change.propose(command).await?;
+        change.followed(catalog.epoch).await;
+    }
     let Change { ok, notes, .. } = change;
     Ok(answer(s, ok, notes, run))
 }

@@ -8,7 +8,7 @@ use crate::exec::{self, Run, default_shard, leased, transaction};
 use crate::session::turns::Turns;
 use crate::session::{Done, Outcome, Session, Stop};
 use catalog::{Placement, ShardId, Table};
-use errors::{DdlError, WriteError};
+use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
 use router::analyze::unknown_call::stored_calls;
 use router::names::{Common, named};
@@ -48,6 +48,7 @@ pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
 
 /// Runs it once; the session's `turns` say why it has to begin anew, if it has.
 async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
+    check_sources(s, ddl, run)?;
     if let Some(done) = temporary::run(s, ddl, run).await {
         return done;
     }
@@ -91,6 +92,25 @@ async fn in_turn(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
     change.run(ddl, run).await?;
     let Change { ok, notes, .. } = change;
     Ok(answer(s, ok, notes, run))
+}
+
+/// A shard would let a query read a table that is still being made.
+fn check_sources(s: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Stop> {
+    let (made, query) = match ddl {
+        Ddl::CreateTable(t) => (&t.table, t.query),
+        Ddl::CreateView { view, query, .. } => (view, Some(*query)),
+        _ => return Ok(()),
+    };
+    let tokens = query
+        .and_then(|at| run.lexed.tokens.get(at..))
+        .unwrap_or_default();
+    match named(run.catalog, s.client.database.name(), run.text, tokens).pending {
+        // The statement may take up its own job.
+        Some(t) if t.table != made.name => {
+            Err(ClientError::no_such_table(&t.database, &t.table).into())
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The query of CREATE TABLE ... SELECT runs with the account for structure, which has the rows wherever its

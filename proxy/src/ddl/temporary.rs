@@ -141,7 +141,9 @@ async fn copy(
         temporary: false,
         if_not_exists: t.if_not_exists,
     };
-    let definition = from_query::with_rule(schema::shown::behind_name(&definition), t, run);
+    let mode = s.client.settings.mode;
+    let definition = schema::for_mode(schema::shown::behind_name(&definition), mode);
+    let definition = from_query::with_rule(&definition, t, run);
     let text = new.text(&t.table.quoted(), &definition);
     transaction::commit_all(s).await?;
     let (ok, notes) = from_query::create(s, &text, run).await?;

@@ -93,7 +93,7 @@ pub(crate) async fn wait_until_open(
         loop {
             let catalog = news.borrow_and_update().clone();
             worker.set_catalog(catalog);
-            let catalog = worker.catalog();
+            let catalog = client.catalog(&worker);
             let (plan, lexed) = exec::plan_again(&worker, client, &catalog, text, lexed);
             // Another of its tables may be held by now, or this one again.
             if plan.moving.as_ref().is_none_or(|m| !m.is_held()) {

@@ -100,7 +100,7 @@ pub(crate) async fn instead(s: &mut Session, text: &[u8], run: Run<'_>) -> Done 
     let flavor = s.worker.flavor.get();
     lexed.read(text, mode, flavor).map_err(Refusal::syntax)?;
     // Others were asked for rows: tables can have moved meanwhile.
-    let catalog = s.worker.catalog();
+    let catalog = s.client.catalog(&s.worker);
     let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     let prepared = run.bound.map(|bound| {
         let known = (catalog.epoch, plan.clone());

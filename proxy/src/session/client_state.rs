@@ -108,6 +108,18 @@ impl ClientState {
         Ok(())
     }
 
+    /// The catalog of now, with the new table that the session fills.
+    pub(crate) fn catalog(&self, worker: &Worker) -> Arc<Catalog> {
+        let now = worker.catalog();
+        match self.turns.filling.as_ref().map(|finish| now.apply(finish)) {
+            Some(Ok(mut with_table)) => {
+                with_table.epoch = now.epoch;
+                Arc::new(with_table)
+            }
+            _ => now,
+        }
+    }
+
     /// How a transaction over several shards ends.
     pub(crate) fn transaction_mode(&self, worker: &Worker) -> TransactionMode {
         let shared = &worker.shared;

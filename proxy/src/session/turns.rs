@@ -1,6 +1,6 @@
 //! What a change of structure meets on its way: others that work on the same objects.
 
-use catalog::{ShardId, TableName};
+use catalog::{Command, ShardId, TableName};
 
 /// Who or what was met.
 #[derive(Debug, Clone)]
@@ -25,4 +25,6 @@ pub(crate) struct Turns {
     pub met: Option<Met>,
     /// What it has changed already: from then on it cannot begin anew, and waits where it is.
     pub changed: Vec<TableName>,
+    /// What will bring the table that it fills into the catalog. Until then this session alone knows it.
+    pub filling: Option<Box<Command>>,
 }

@@ -49,6 +49,13 @@ impl ServerConn {
         let columns = table.definition.columns.iter();
         let mut parts = Vec::from_iter(columns.map(|c| format!("{} INT", quote_name(&c.name))));
         parts.extend(may_count.then(|| format!("KEY ({})", quote_name(column))));
+        // Servers may insist on a primary key, or make one up. An action with its own can do without.
+        let keys = &table.definition.unique_keys;
+        let is_key = |word: &str| word.eq_ignore_ascii_case("KEY");
+        let mut words = action.split(|c: char| !c.is_alphanumeric() && c != '_');
+        if keys.iter().any(|k| k.name == "PRIMARY") || !words.any(is_key) {
+            parts.push(format!("{} INT PRIMARY KEY", quote_name(COPY)));
+        }
         let (copy, parts) = (quote_qualified(&name.database, COPY), parts.join(", "));
         self.run(&format!(
             "CREATE TEMPORARY TABLE {copy} ({parts}) COLLATE {collation}"

@@ -5,6 +5,7 @@ use crate::cluster::{connect, connect_as, error_of};
 use crate::configured::Configured;
 use crate::logins::{PASSWORD, users};
 use crate::server_options::{copies_need_no_primary_key, databases_have_one_default, run};
+use mysql_async::prelude::Queryable;
 
 #[tokio::test]
 async fn settings_of_mysql_servers_change_no_answer() {
@@ -38,4 +39,48 @@ async fn settings_of_mysql_servers_change_no_answer() {
         "ALTER TABLE t ADD x TEXT CHARSET utf8mb4 COLLATE utf8mb4_bin, ADD y TEXT CHARSET latin1";
     run(&mut c, &[named]).await;
     copies_need_no_primary_key(&mut c).await;
+}
+
+#[tokio::test]
+async fn mysql_servers_that_want_primary_keys_make_and_change_tables() {
+    let dir = crate::folder::Folder::new("mysql-keys");
+    let keys = ["--sql-require-primary-key=1"];
+    let servers = [
+        MySql::start(&dir, &keys).await,
+        MySql::start(&dir, &keys).await,
+    ];
+    let proxy = Configured::start("mysql-keys-proxy", &servers.each_ref().map(shard), &users());
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    crate::filled::definitions_are_kept(&mut c).await;
+    for option in [
+        "TABLESPACE innodb_system",
+        "COMPRESSION 'zlib'",
+        "ENCRYPTION 'N'",
+    ] {
+        let sql = format!("CREATE TABLE special (PRIMARY KEY (k)) {option} SELECT * FROM u");
+        assert_eq!(error_of(&mut c, &sql).await.0, 1235, "{sql}");
+    }
+    run(&mut c, &["ALTER TABLE u MODIFY k BIGINT NOT NULL"]).await;
+    let set = async |sql: &str| {
+        for server in &servers {
+            run(&mut connect(server.port).await, &[sql]).await;
+        }
+    };
+    set("SET GLOBAL sql_generate_invisible_primary_key = 1").await;
+    let widened = [
+        "CREATE TABLE counted (k INT AUTO_INCREMENT PRIMARY KEY) SHARD BY HASH (k)",
+        "ALTER TABLE counted MODIFY k BIGINT NOT NULL AUTO_INCREMENT",
+        "CREATE TABLE keyless (k INT NOT NULL) SHARD BY HASH (k)",
+        "ALTER TABLE keyless MODIFY k BIGINT NOT NULL",
+    ];
+    run(&mut c, &widened).await;
+    set("SET GLOBAL show_gipk_in_create_table_and_information_schema = 0").await;
+    for _ in 0..300 {
+        if c.query_drop("SELECT * FROM u").await.is_err() {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    let (_, text) = error_of(&mut c, "SELECT * FROM u").await;
+    assert!(text.contains("show_gipk"), "{text}");
 }

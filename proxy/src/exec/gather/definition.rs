@@ -65,7 +65,7 @@ pub(crate) async fn of_query(
         let columns = columns_of(conn, read).await?.map_err(Stop::Server)?;
         scratch.create(name, &[], &create).await?;
         let create = schema::exact::definition(scratch.conn()?, name).await?;
-        let definition = schema::shown::behind_name(&create).to_string();
+        let definition = schema::for_mode(schema::shown::behind_name(&create), mode);
         Ok((definition, quote_names(columns.iter().map(|c| &c.name))))
     };
     let done = unless_ended(worker, &s.io, &client.info, work).await?;
