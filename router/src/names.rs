@@ -5,7 +5,7 @@
 //! to send statements on single tables, in whatever syntax, to the shard that has them all.
 
 use crate::analyze::scope::is_system_schema;
-use crate::plan::ddl::text::is_filling;
+use crate::plan::ddl::filling::is_filling;
 use crate::traits::is_word;
 use crate::views;
 use catalog::{Catalog, Job, Placement, ShardId, Table, TableName};

@@ -109,6 +109,8 @@ pub struct List {
     pub others: Vec<ShardId>,
     /// The database, for SHOW TABLE STATUS of one with sharded tables, whose sizes are added up.
     pub sizes_of: Option<String>,
+    /// Tables that are left out because they have not got their rows yet.
+    pub unfilled: Vec<String>,
 }
 
 impl List {

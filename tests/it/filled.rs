@@ -68,11 +68,21 @@ async fn a_table_is_seen_with_all_its_rows_or_not_at_all() {
         "INSERT cc (k) SELECT 777",
         "UPDATE (cc) SET k = 1",
         "LOCK TABLES cc WRITE",
+        "CHECKSUM TABLE cc",
+        "SHOW CREATE TABLE cc",
         "SET @n = (SELECT COUNT(*) FROM cc)",
         "CREATE TABLE other SELECT * FROM cc",
         "CREATE VIEW other AS SELECT * FROM cc",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1146, "{sql}");
+    }
+    for sql in ["SHOW TABLES", "SHOW FULL TABLES", "SHOW TABLE STATUS"] {
+        assert_eq!(c.query::<Row, _>(sql).await.unwrap().len(), 1, "{sql}");
+    }
+    let mut beside = session(cluster.port).await;
+    run(&mut beside, &["CREATE TEMPORARY TABLE own (a INT)"]).await;
+    for sql in ["SELECT * FROM cc", "INSERT INTO cc VALUES (777)"] {
+        assert_eq!(error_of(&mut beside, sql).await.0, 1146, "{sql}");
     }
     let columns = [
         "SELECT cc, u.cc FROM u WHERE cc > 0 ORDER BY cc",

@@ -7,6 +7,7 @@ use crate::session::{Done, Session, Stop};
 use crate::show;
 use catalog::ShardId;
 use errors::{ClientError, DdlError};
+use router::plan::ddl::filling::is_unfilled;
 use router::plan::ddl::maintained::TableList;
 use router::scope::is_system_schema;
 use sql::ObjectName;
@@ -26,6 +27,12 @@ struct Maintained {
 
 /// Each shard does it in turn for the tables that it has; the client gets what one server says of a table.
 pub(super) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> Done {
+    for name in names {
+        let database = name.database.as_deref().or(s.client.database.name());
+        if let Some(database) = database.filter(|d| is_unfilled(run.catalog, d, &name.name)) {
+            return Err(ClientError::no_such_table(database, &name.name).into());
+        }
+    }
     let first = run.lexed.tokens.first();
     let checksum = first.is_some_and(|t| router::traits::is_word(run.text, *t, b"CHECKSUM"));
     // It only reads: one server ends no transaction for it.

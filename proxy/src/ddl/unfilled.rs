@@ -11,7 +11,8 @@ use crate::session::{Done, Session, Stop};
 use catalog::job::Effect;
 use catalog::{Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
 use errors::{ClientError, DdlError};
-use router::plan::ddl::text::{SchemaObject, filling, is_filling};
+use router::plan::ddl::filling::{filling, is_filling};
+use router::plan::ddl::text::SchemaObject;
 use sql::ddl::CreateTable;
 use txn::TransactionMode;
 

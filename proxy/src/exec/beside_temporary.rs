@@ -39,7 +39,7 @@ pub(super) async fn run(
     again: impl CarryOut,
 ) -> Done {
     let home = match home_of_temporary(s) {
-        Some(home) if is_there(s, home, &plan.table).await? => home,
+        Some(home) if is_there(s, home, &plan.table, run).await? => home,
         _ => return Err(plan.refusal.clone().into()),
     };
     if takes_values(s, plan, run)
@@ -79,8 +79,18 @@ fn takes_values(s: &Session, plan: &TemporaryPlan, run: Run<'_>) -> bool {
         && (settings.utf8 || run.text.is_ascii())
 }
 
-async fn is_there(s: &mut Session, home: ShardId, name: &TableName) -> Result<bool, Stop> {
+async fn is_there(
+    s: &mut Session,
+    home: ShardId,
+    name: &TableName,
+    run: Run<'_>,
+) -> Result<bool, Stop> {
     let table = name.quoted();
+    if run.catalog.jobs.values().any(|j| j.objects.contains(name)) {
+        // The permanent one that a job is still making can be read there too.
+        let shown = asked(s, home, async |conn| conn.table_definition(&table).await).await?;
+        return Ok(shown.is_some_and(|create| schema::shown::is_temporary_table(&create)));
+    }
     let found = asked(s, home, async |conn| conn.check_readable(&table).await).await?;
     Ok(found.is_some())
 }

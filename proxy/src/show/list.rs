@@ -49,6 +49,9 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
 }
 
 async fn answered(s: &mut Session, list: &List, mut set: ResultSet, run: Run<'_>) -> Done {
+    let is_unfilled = |name: &String| list.unfilled.contains(name);
+    set.rows
+        .retain(|row| !row.iter().take(1).flatten().any(is_unfilled));
     if let Some(database) = &list.sizes_of {
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));

@@ -2,6 +2,7 @@
 
 pub mod alter;
 pub mod check;
+pub mod filling;
 pub mod maintained;
 pub mod rehearsal;
 pub mod rename;

@@ -3,6 +3,7 @@
 use crate::Refusal;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::unknown_call;
+use crate::plan::ddl::filling::{is_unfilled, unfilled};
 use crate::plan::{Access, Forward, List, Plan, Read, Target, by_proxy, no_shards, server};
 use crate::traits::is_word;
 use crate::virtual_tables::{self, VirtualListing};
@@ -31,6 +32,9 @@ impl Read<'_> {
                 let database = table.database.as_deref().or(self.ctx.database);
                 let database = database.ok_or_else(Refusal::no_database)?;
                 self.check_database(database, Some(&table.name))?;
+                if is_unfilled(self.ctx.catalog, database, &table.name) {
+                    return Err(Refusal::no_such_table(database, &table.name));
+                }
                 let shard = shard_of_table(self.ctx.catalog, database, &table.name)?;
                 match self.ctx.catalog.table(database, &table.name) {
                     Some(known) if self.is_behind_show(b"CREATE") => {
@@ -191,13 +195,22 @@ impl Read<'_> {
         };
         let sizes_of = database.filter(|_| self.is_behind_show(b"TABLE"));
         let sizes_of = sizes_of.filter(has_sharded).map(str::to_string);
+        let of_tables = [&b"TABLES"[..], b"TABLE", b"FULL", b"EXTENDED"];
+        let of_tables = of_tables.iter().any(|word| self.is_behind_show(word));
+        let unfilled = unfilled(catalog).filter(|t| of_tables && Some(&*t.database) == database);
+        let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
         // The proxies have triggers of their own, which nobody is shown.
-        match others.is_empty() && sizes_of.is_none() && !self.is_behind_show(b"TRIGGERS") {
+        match others.is_empty()
+            && sizes_of.is_none()
+            && unfilled.is_empty()
+            && !self.is_behind_show(b"TRIGGERS")
+        {
             true => self.ask(home),
             false => Ok(Plan::List(List {
                 home,
                 others,
                 sizes_of,
+                unfilled,
             })),
         }
     }

@@ -69,18 +69,3 @@ pub fn alter_table(name: &str, clauses: &str) -> String {
 pub fn rename_table(from: &str, to: &str) -> String {
     format!("RENAME TABLE {from} TO {to}")
 }
-
-/// Behind the statement of a job whose table gets its rows from a proxy. Without it, a repetition that
-/// leaves the rows to a shard would take the job up, and find it done.
-const FILLING: &str = " /* being filled */";
-
-/// What the job of such a CREATE TABLE ... SELECT is called.
-pub fn filling(statement: &str) -> String {
-    let statement = statement.strip_suffix(FILLING).unwrap_or(statement);
-    format!("{statement}{FILLING}")
-}
-
-/// True for such a job.
-pub fn is_filling(job: &catalog::Job) -> bool {
-    matches!(&job.kind, catalog::JobKind::Ddl(d) if d.statement.ends_with(FILLING))
-}
