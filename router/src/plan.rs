@@ -110,6 +110,8 @@ pub struct List {
     pub others: Vec<ShardId>,
     /// The database, for SHOW TABLE STATUS of one with sharded tables, whose sizes are added up.
     pub sizes_of: Option<String>,
+    /// Tables that are left out because they have not got their rows yet.
+    pub unfilled: Vec<String>,
 }
 
 impl List {
@@ -399,6 +401,9 @@ impl Read<'_> {
             | Statement::Load(_)
             | Statement::Do
             | Statement::Other => self.rows(statement),
+            Statement::LockTables | Statement::Set(_) if self.names.pending.is_some() => {
+                self.rows(statement)
+            }
             Statement::LockTables => self.lock_tables(statement),
             Statement::Handler => self.rows(statement).map(|p| pinned(p, Pin::Handler)),
             Statement::Show(show) => self.show(show),
