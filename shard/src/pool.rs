@@ -174,6 +174,11 @@ impl ShardPool {
         &self.limits
     }
 
+    /// False if a lease would have to wait for another to end.
+    pub fn has_room(&self) -> bool {
+        self.slots.borrow().has_room_for(Purpose::Exclusive)
+    }
+
     /// Leases a connection, if possible one that needs no change for `settings` and `database`.
     pub async fn lease(
         self: &Rc<Self>,

@@ -59,6 +59,11 @@ INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE id = VALUES(i
 INSERT INTO o (id, u, v) VALUES (4, 5, 21), (5, 6, 22), (1, 1, 23), (6, 7, 24) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
 INSERT INTO o (id, u) VALUES (4, 5), (5, 6) ON DUPLICATE KEY UPDATE id = id
 INSERT INTO o (id, u, v) VALUES (4, 5, 25), (DEFAULT, 2, 26) ON DUPLICATE KEY UPDATE v = VALUES(v)
+SET character_set_results = latin1
+INSERT INTO n VALUES (3, 'Ä', '2026-01-02', 7) ON DUPLICATE KEY UPDATE name = VALUES(name), v = 8
+SET character_set_results = utf8mb4
+SELECT * FROM n ORDER BY id
+UPDATE o SET s = 'too long' WHERE id = 1
 REPLACE INTO o VALUES (5, 6, 27, 'r')
 INSERT IGNORE INTO o VALUES (6, 7, 28, 'i')
 SELECT * FROM o ORDER BY id

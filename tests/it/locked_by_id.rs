@@ -1,6 +1,6 @@
 //! Rows that are named by an id which is not their sharding key, as object-relational mappers save them.
 
-use crate::cluster::error_of;
+use crate::cluster::{Cluster, connect, error_of};
 use crate::compare::Pair;
 use crate::locked_rows::{Site, sites};
 use crate::objects::run;
@@ -156,4 +156,44 @@ async fn an_upsert_gives_only_ids_that_are_there_with_its_keys() {
         .await
         .unwrap();
     assert_eq!(all, Some((8, 1)));
+}
+
+#[tokio::test]
+async fn rows_behind_a_limit_stay_free() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    run(&mut c, &["INSERT INTO o (u) VALUES (1), (1)"]).await;
+    let take = "SELECT id FROM o WHERE id IN (1, 9, 10) ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
+    for (c, id) in [(&mut c, 1), (&mut other, 9)] {
+        run(c, &["BEGIN"]).await;
+        assert_eq!(c.query_first(take).await.unwrap(), Some(id));
+    }
+}
+
+#[tokio::test]
+async fn a_shard_keeps_images_though_the_row_is_locked_first() {
+    let cluster = Cluster::start("by-id", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE d"]).await;
+    let site = Site {
+        port: cluster.port,
+        login: ("root", ""),
+        database: "d".to_string(),
+        is_mysql: false,
+    };
+    let (mut c, _) = fill(&site).await;
+    run(
+        &mut c,
+        &["SET shardwright_transaction_mode = compensating", "BEGIN"],
+    )
+    .await;
+    for id in 1..=8 {
+        run(&mut c, &[&format!("UPDATE o SET v = 1 WHERE id = {id}")]).await;
+    }
+    run(&mut c, &["COMMIT"]).await;
+    assert_eq!(
+        c.query_first("SELECT SUM(v) FROM o").await.unwrap(),
+        Some(8)
+    );
+    cluster.stop();
 }

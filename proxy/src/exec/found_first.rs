@@ -71,6 +71,11 @@ async fn write_and_commit(
 async fn find(s: &mut Session, route: &FindRoute) -> Result<Option<ShardId>, Stop> {
     // Nobody waits for connections while holding others that nothing keeps.
     s.branches.release_idle();
+    let is_full = |shard: &ShardId| s.worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
+    if s.branches.iter().any(|b| b.open) && route.shards.iter().any(is_full) {
+        // Transactions that have all connections would each wait for one more, in every such statement.
+        return Ok(None);
+    }
     let counted = async {
         let mut beside = Beside::of(s, &route.shards, UNCOMMITTED).await?;
         for &shard in &route.shards {
@@ -102,6 +107,12 @@ async fn find(s: &mut Session, route: &FindRoute) -> Result<Option<ShardId>, Sto
 /// True if all the rows are still there, now with locks, and stay under the statement.
 async fn lock(s: &mut Session, route: &FindRoute, shard: ShardId) -> Result<bool, Stop> {
     let stays = |key: Option<&[KeyValue]>, _: ParamRef<'_>| route.keeps(key.unwrap_or_default());
-    let staying = row_locks::lock(s, (&route.table, shard), &route.locking, stays).await?;
+    let staying = row_locks::lock(
+        s,
+        (&route.table, shard),
+        (&route.locking, route.writes),
+        stays,
+    )
+    .await?;
     Ok(staying == route.rows)
 }

@@ -4,7 +4,7 @@
 use super::gather::select::start;
 use super::gather::source::Sources;
 use crate::session::{Session, Stop};
-use catalog::{KeyType, KeyValue, ShardId, Table};
+use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
 use router::place::key_of;
 use router::plan::insert::{ExistingRows, given_id};
@@ -17,19 +17,16 @@ use wire::resultset::RowFormat;
 pub(super) async fn lock(
     s: &mut Session,
     (table, shard): (&Table, ShardId),
-    locking: &[u8],
+    (locking, writes): (&[u8], bool),
     wanted: impl Fn(Option<&[KeyValue]>, ParamRef<'_>) -> bool,
 ) -> Result<usize, Stop> {
-    let sharding = table.sharding().filter(|sharding| {
-        let has_texts = sharding
-            .key
-            .iter()
-            .any(|k| matches!(k.kind, KeyType::Text { .. }));
-        !has_texts || s.client.settings.sends_utf8()
-    });
     let steps = s.branches.steps.clone();
     let mut sources =
         Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
+    if writes {
+        // What a shard needs for a change, such as triggers for its images, cannot be made behind a lock.
+        sources = sources.writing();
+    }
     let work = async {
         let conn = sources.conn(shard).await?;
         let (mut rows, mut count) = (start(conn, locking, (&[], None)).await?, 0);
@@ -39,11 +36,16 @@ pub(super) async fn lock(
                 columns.get(n),
                 RowShape { columns, format }.cell(rows.row(), n),
             ) {
-                (Some(column), Ok(cell)) => ParamRef::of_cell(column, cell),
+                (Some(column), Ok(cell)) => match ParamRef::of_cell(column, cell) {
+                    // Texts come as their UTF-8.
+                    ParamRef::Binary(bytes) => ParamRef::Bytes(bytes),
+                    other => other,
+                },
                 _ => ParamRef::Opaque,
             };
-            let key =
-                sharding.and_then(|sharding| key_of(sharding, &s.worker.text_keys, value).ok());
+            let key = table
+                .sharding()
+                .and_then(|sharding| key_of(sharding, &s.worker.text_keys, value).ok());
             count += usize::from(wanted(
                 key.as_deref(),
                 value(columns.len().saturating_sub(1)),
@@ -74,7 +76,7 @@ pub(super) async fn lock_existing(s: &mut Session, all: &[ExistingRows]) -> Resu
         let found = lock(
             s,
             (&rows.table, rows.shard),
-            rows.locking.as_bytes(),
+            (rows.locking.as_bytes(), true),
             is_as_given,
         )
         .await?;

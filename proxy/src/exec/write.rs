@@ -88,7 +88,7 @@ impl Write {
 
     /// True if each shard goes through rows of its own, and counts them.
     fn counts_by_shard(&self) -> bool {
-        self.rows.is_empty() && !self.replicated
+        self.rows.is_empty() && !self.replicated && self.parts.len() > 1
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = ShardId> {

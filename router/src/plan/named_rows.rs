@@ -8,9 +8,9 @@ use crate::analyze::dml::changed_columns;
 use crate::args::{Args, Source};
 use crate::plan::lock_clause::TableLock;
 use crate::plan::{Access, Forward, Keyed, Operator, Plan, Read, RouteContext, Shards};
-use catalog::{KeyType, KeyValue, SameName, ShardId, Table, Use};
+use catalog::{KeyColumn, KeyType, KeyValue, SameName, ShardId, Table, Use};
 use smallvec::SmallVec;
-use sql::ident::{quote_name, quote_names};
+use sql::ident::quote_name;
 use sqlparser::ast::{BinaryOperator, Expr};
 use std::sync::Arc;
 
@@ -29,6 +29,8 @@ pub(super) struct NamedRows {
     assigned: Vec<(usize, Source)>,
     /// It uses no other rows than those with these ids; empty if it names none.
     ids: Vec<Source>,
+    /// Its LIMIT.
+    limit: Option<Source>,
     /// Its locking clause; `None` for a change.
     lock: Option<TableLock>,
 }
@@ -46,6 +48,8 @@ pub struct FindRoute {
     pub select: String,
     /// The same with the statement's locks.
     pub locking: Vec<u8>,
+    /// The statement changes them.
+    pub writes: bool,
     assigned: Vec<(usize, KeyValue)>,
 }
 
@@ -82,19 +86,26 @@ impl Read<'_> {
             _ => None,
         };
         let assigned = assigned_keys(a, block, &keyed.table)?;
+        let limit = a.queries.iter().find_map(|q| q.limit.as_ref());
+        let limit = match limit.or(block.limit.as_ref()) {
+            Some(limit) => Some(source(a.tokens, limit.expr)?),
+            None => None,
+        };
         let traits = self.traits;
         // A change under autocommit is answered behind its COMMIT, by an OK alone.
         let says_more = self.has_word(b"RETURNING")
             || traits.writes_user_variables
             || traits.sets_last_insert_id
             || traits.stored_code;
-        let id = unique_id(&keyed.table).filter(|_| !says_more);
+        // FETCH FIRST ROW ONLY is a LIMIT without a number.
+        let id = unique_id(&keyed.table).filter(|_| !says_more && !self.has_word(b"FETCH"));
         let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
         let ids = ids.unwrap_or_default();
         (!assigned.is_empty() || !ids.is_empty()).then_some(NamedRows {
             keyed,
             assigned,
             ids,
+            limit,
             lock,
         })
     }
@@ -108,12 +119,22 @@ pub(super) fn unique_id(table: &Table) -> Option<&str> {
         .then_some(id)
 }
 
-/// Reads some columns of the rows with these values in the column `id`, whatever sql_select_limit is.
-pub(super) fn select_by_ids(table: &Table, columns: &[&str], (id, ids): (&str, &[i128])) -> String {
-    let (columns, table, id) = (quote_names(columns), table.name.quoted(), quote_name(id));
+/// Reads the sharding keys of the rows with these values in the column `id`, and that column behind them,
+/// whatever sql_select_limit and character_set_results are.
+pub(super) fn select_by_ids(table: &Table, id: &str, ids: &[i128]) -> String {
+    let exact = |column: &KeyColumn| match (&column.kind, quote_name(&column.name)) {
+        (KeyType::Text { .. }, name) => format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)"),
+        (_, name) => name,
+    };
+    let key = table.sharding().into_iter().flat_map(|s| &s.key);
+    let (key, table, id) = (
+        Vec::from_iter(key.map(exact)).join(", "),
+        table.name.quoted(),
+        quote_name(id),
+    );
     let list = Vec::from_iter(ids.iter().map(i128::to_string)).join(", ");
     format!(
-        "SELECT {columns} FROM {table} WHERE {id} IN ({list}) LIMIT {}",
+        "SELECT {key}, {id} FROM {table} WHERE {id} IN ({list}) LIMIT {}",
         ids.len()
     )
 }
@@ -195,13 +216,14 @@ impl NamedRows {
         let is_of_use = (locks_in_vain || !self.assigned.is_empty())
             && !session.locked_tables
             && !matches!(otherwise, Operator::One(_));
-        match is_of_use.then(|| self.find_route(&cx.args)).flatten() {
+        match is_of_use.then(|| self.find_route(cx)).flatten() {
             Some(route) => Operator::Find(Box::new((route, otherwise))),
             None => otherwise,
         }
     }
 
-    fn find_route(&self, args: &Args<'_>) -> Option<FindRoute> {
+    fn find_route(&self, cx: &RouteContext<'_>) -> Option<FindRoute> {
+        let args = &cx.args;
         let (table, shards) = (&self.keyed.table, self.keyed.at_least_one(args));
         let id = |source: &Source| match args.key_value(*source, &ANY_ID, Use::Compare) {
             Ok(KeyValue::Number(id)) => Some(id),
@@ -210,11 +232,15 @@ impl NamedRows {
         let mut ids: Vec<i128> = self.ids.iter().map(id).collect::<Option<_>>()?;
         ids.sort_unstable();
         ids.dedup();
-        if ids.is_empty() || shards.len() < 2 {
+        let limit = match self.limit {
+            Some(limit) => Some(args.count(limit)?),
+            None => self.lock.and(cx.session.select_limit),
+        };
+        // A server does not come to the rows behind LIMIT, and leaves them to others.
+        if ids.is_empty() || shards.len() < 2 || limit.is_some_and(|n| n < ids.len() as u64) {
             return None;
         }
-        let key = Vec::from_iter(table.sharding()?.key.iter().map(|k| &*k.name));
-        let select = select_by_ids(table, &key, (unique_id(table)?, &ids));
+        let select = select_by_ids(table, unique_id(table)?, &ids);
         let lock = self
             .lock
             .map_or(b"FOR UPDATE".to_vec(), |l| l.words(args.text, args.tokens));
@@ -224,6 +250,7 @@ impl NamedRows {
             rows: ids.len(),
             locking: [select.as_bytes(), b" ", &lock].concat(),
             select,
+            writes: self.lock.is_none(),
             assigned: self.assigned(args)?,
         })
     }

@@ -63,7 +63,7 @@ impl Slots {
         }
     }
 
-    fn has_room_for(&self, purpose: Purpose) -> bool {
+    pub(super) fn has_room_for(&self, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Exclusive => {
                 self.leased < self.max - self.pipelines.max(self.pipelines_reserved)

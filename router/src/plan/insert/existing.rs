@@ -63,13 +63,8 @@ impl InsertPlan {
                 return Err(given_id(&self.table));
             }
         }
-        let columns = Vec::from_iter(sharding.key.iter().map(|k| &*k.name).chain([id]));
         let rows = |(shard, keys): (ShardId, BTreeMap<i128, _>)| {
-            let select = select_by_ids(
-                &self.table,
-                &columns,
-                (id, &Vec::from_iter(keys.keys().copied())),
-            );
+            let select = select_by_ids(&self.table, id, &Vec::from_iter(keys.keys().copied()));
             ExistingRows {
                 table: self.table.clone(),
                 shard,

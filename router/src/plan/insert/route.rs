@@ -340,6 +340,10 @@ impl InsertPlan {
 
 /// The tokens of a default that is one literal, and its place among them.
 pub(super) fn constant(default: &str) -> Option<(Lexed, Source)> {
+    // Servers show `?` for bytes that are no letters, and for letters of four bytes.
+    if default.contains(['?', char::REPLACEMENT_CHARACTER]) {
+        return None;
+    }
     let lexed = Lexed::new(default.as_bytes(), LexMode::default(), Flavor::default()).ok()?;
     let (token, negated) = match lexed.tokens.as_slice() {
         [value] if value.is_literal() => (0, false),
