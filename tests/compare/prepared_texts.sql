@@ -10,7 +10,10 @@ same code: EXECUTE fill USING @id, @v, @name, @never, @other
 SELECT * FROM t ORDER BY id
 PREPARE page FROM 'SELECT id, name FROM t WHERE name = ? OR v BETWEEN ? AND ? ORDER BY id LIMIT ?, ?'
 SET @name = 'ARGER', @low = -5.5, @high = '0', @skip = 1, @take = 3
+MariaDB: EXECUTE page USING @name, @low, @high, @skip, @take
+SET @high = 0, @text = '1', @decimal = 2.0
 EXECUTE page USING @name, @low, @high, @skip, @take
+MariaDB: EXECUTE page USING @name, @low, @high, @text, @decimal
 DEALLOCATE PREPARE page
 same code: EXECUTE page USING @name, @low, @high, @skip, @take
 -- Mistakes are found when the text is prepared, and the name is free then.
@@ -41,3 +44,13 @@ SELECT CONCAT(@copy) = 'ARGER'
 SET @bytes = x'c3a9'
 PREPARE bytes FROM 'UPDATE t SET raw = ?'
 EXECUTE bytes USING @bytes
+-- A variable keeps its letters in a session of another character set.
+SET NAMES latin1
+SET @letter = _utf8mb4 x'C3A9'
+SET @query = CONVERT('UPDATE t SET name = ''x'' WHERE id > 2' USING utf16)
+PREPARE letters FROM 'UPDATE t SET name = ? WHERE id <= 2'
+EXECUTE letters USING @letter
+PREPARE letters FROM @query
+EXECUTE letters
+SET NAMES utf8mb4
+SELECT id, HEX(name) FROM t ORDER BY id

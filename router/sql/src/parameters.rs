@@ -60,6 +60,9 @@ pub fn with_values(
     values: &[ParameterValue],
 ) -> Result<Vec<u8>, &'static str> {
     let start = Cursor::new(text, tokens, mode);
+    if !flavor.mariadb && mixes_kinds(start, tokens, values) {
+        return Err("in an IN list or a BETWEEN that has both texts and numbers, on MySQL servers");
+    }
     let mut splices = Splices::default();
     let mut values = values.iter();
     // For each open parenthesis, whether it holds a list of plain values.
@@ -91,7 +94,10 @@ pub fn with_values(
                     return Err("in front of a string");
                 }
                 let value = values.next().ok_or("without a value")?;
-                let value = literal(value, is_plain, mode);
+                let value = match counts_rows(start.at(at)) {
+                    true => row_count(value, flavor).ok_or("of LIMIT that is no whole number")?,
+                    false => literal(value, is_plain, mode),
+                };
                 splices.replace(token.range(), [b" ", &value[..], b" "].concat());
             }
             _ => {}
@@ -126,6 +132,81 @@ fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
         Some(_) => false,
     };
     begins && ends
+}
+
+/// True if the `?` at the cursor is a number of LIMIT, OFFSET or FETCH.
+fn counts_rows(c: Cursor<'_>) -> bool {
+    let back = |n: usize| c.at(c.index.saturating_sub(n));
+    back(1).is_word("LIMIT")
+        || back(1).is_word("OFFSET")
+        || back(2).is_word("FETCH")
+        || back(1).is_op(Op::Comma) && back(3).is_word("LIMIT")
+}
+
+/// The digits of a whole number. MariaDB takes `'2'` and `2.0` for one too.
+fn row_count(value: &ParameterValue, flavor: Flavor) -> Option<Vec<u8>> {
+    let written = match value {
+        ParameterValue::Unsigned(digits) => digits.as_str(),
+        ParameterValue::Literal(written) => str::from_utf8(written).ok()?,
+        ParameterValue::Text(text) if flavor.mariadb => str::from_utf8(text).ok()?,
+        _ => return None,
+    };
+    let mut digits = written;
+    if flavor.mariadb {
+        digits = digits.strip_suffix("e0").unwrap_or(digits);
+        if let Some((whole, fraction)) = digits.split_once('.') {
+            digits = fraction.bytes().all(|b| b == b'0').then_some(whole)?;
+        }
+    }
+    let is_whole = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
+    is_whole.then(|| digits.into())
+}
+
+/// True if an IN list or a BETWEEN with a parameter has texts and numbers. Such literals are all compared as
+/// DOUBLE, where MySQL gives each parameter the type of the column.
+fn mixes_kinds(start: Cursor<'_>, tokens: &[Token], values: &[ParameterValue]) -> bool {
+    let mut values = values.iter();
+    // For each token that is a value, whether it is a text.
+    let is_text = Vec::from_iter(tokens.iter().map(|token| match token.kind {
+        TokenKind::Str => Some(true),
+        TokenKind::Int | TokenKind::Decimal | TokenKind::Float => Some(false),
+        TokenKind::Param => match values.next()? {
+            ParameterValue::Text(_) | ParameterValue::Bytes(_) => Some(true),
+            ParameterValue::Literal(word) if word.eq_ignore_ascii_case(b"NULL") => None,
+            ParameterValue::Literal(_) | ParameterValue::Unsigned(_) => Some(false),
+        },
+        _ => None,
+    }));
+    (0..tokens.len()).any(|at| {
+        let items = compared_together(start.at(at));
+        let has = |kind| items.iter().any(|n| is_text.get(*n) == Some(&Some(kind)));
+        let is_parameter = |n: &usize| tokens.get(*n).is_some_and(|t| t.kind == TokenKind::Param);
+        has(true) && has(false) && items.iter().any(is_parameter)
+    })
+}
+
+/// The places of the tokens in the list of the IN at the cursor, or of the bounds of the BETWEEN.
+fn compared_together(c: Cursor<'_>) -> Vec<usize> {
+    let at = c.index;
+    if c.is_word("BETWEEN") && c.is_word_at(2, "AND") {
+        return vec![at + 1, at + 3 + usize::from(c.at(at + 3).is_op(Op::Minus))];
+    }
+    let mut items = Vec::new();
+    if !c.is_word("IN") || !c.at(at + 1).is_op(Op::LParen) {
+        return items;
+    }
+    let mut depth = 0;
+    for n in 2.. {
+        match c.peek_at(n).map(|t| t.kind) {
+            Some(TokenKind::Op(Op::LParen)) => depth += 1,
+            Some(TokenKind::Op(Op::RParen)) if depth > 0 => depth -= 1,
+            None | Some(TokenKind::Op(Op::RParen)) => break,
+            _ if depth > 0 => {}
+            _ if c.is_word_at(n, "SELECT") => return Vec::new(),
+            _ => items.push(at + n),
+        }
+    }
+    items
 }
 
 fn literal(value: &ParameterValue, is_plain: bool, mode: LexMode) -> Vec<u8> {
@@ -189,6 +270,43 @@ mod tests {
             "INSERT INTO t VALUES (f(?))",
         ] {
             assert!(on_mysql(computed).is_err(), "{computed}");
+        }
+    }
+
+    #[test]
+    fn on_mysql_texts_and_numbers_are_not_compared_together() {
+        let text = || ParameterValue::Text("7".into());
+        for mixed in [
+            "DO b IN (?, 6)",
+            "DO b NOT IN (f(1), -6, ?)",
+            "DO b BETWEEN ? AND -6",
+        ] {
+            assert!(filled(mixed, false, text()).is_err(), "{mixed}");
+            assert!(filled(mixed, true, text()).is_ok(), "{mixed}");
+        }
+        for alike in [
+            "DO b IN (?, '6', f(1), NULL) AND c IN (1, 'x')",
+            "DO b IN (SELECT 1 FROM t WHERE a = ?)",
+            "DO b BETWEEN ? AND ? AND 1",
+        ] {
+            assert!(filled(alike, false, text()).is_ok(), "{alike}");
+        }
+    }
+
+    #[test]
+    fn a_limit_is_a_whole_number() {
+        let limit = |mariadb, value| filled("SELECT 1 LIMIT ?, ?", mariadb, value);
+        let number = |n: &str| ParameterValue::Literal(n.into());
+        for two in [
+            ParameterValue::Text("2".into()),
+            number("2.0"),
+            number("2e0"),
+        ] {
+            assert_eq!(limit(true, two.clone()).unwrap(), "SELECT 1 LIMIT 2 , 2");
+            assert!(limit(false, two).is_err());
+        }
+        for other in ["2.5", "-1", "NULL", "2.0e1"] {
+            assert!(limit(true, number(other)).is_err(), "{other}");
         }
     }
 

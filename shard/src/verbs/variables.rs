@@ -22,8 +22,10 @@ pub(crate) const OWN_NAMES: &str = "shardwright_sys.own_variables";
 
 /// A user variable in a character set, whatever results are in.
 fn bytes_of(name: &str, charset: &str) -> String {
+    // Each branch is cast: IF() would convert both to one character set, that of the variable.
     format!(
-        "CAST(IF(CHARSET({name}) = 'binary', {name}, CONVERT({name} USING {charset})) AS BINARY)"
+        "IF(CHARSET({name}) = 'binary', CAST({name} AS BINARY), \
+         CAST(CONVERT({name} USING {charset}) AS BINARY))"
     )
 }
 
