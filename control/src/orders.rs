@@ -123,6 +123,9 @@ impl Orders {
         }
         if let Order::AimReshard { job, goal } = order {
             self.check_not_paused(job, goal)?;
+            if goal == Goal::SwitchedBack {
+                self.check_way_back(job).await?;
+            }
         }
         let (answer, mut notes) = match order {
             Order::ImportTable { .. }
@@ -324,6 +327,19 @@ impl Orders {
                 "redistribution {job} is paused: go on with `shardctl reshard resume {job}` first"
             ))),
             false => Ok(()),
+        }
+    }
+
+    /// Nor must an order to switch back where the old copies follow no more.
+    async fn check_way_back(&self, job: u64) -> Result<(), MetaError> {
+        let state = self.meta().state().await?;
+        let progress = state.reshards.get(&JobId(job));
+        match progress.filter(|p| p.stage == rebalance::NO_WAY_BACK) {
+            Some(p) => Err(invalid(format!(
+                "redistribution {job} cannot be taken back: {}",
+                p.trouble
+            ))),
+            None => Ok(()),
         }
     }
 

@@ -3,7 +3,7 @@
 //!
 //! Why that is enough: a stretch is read after all changes were copied that it is not newer than, and a row
 //! that changes while a stretch is under way is copied again after it. A log shows a change a moment before
-//! it is committed, so changed rows are read with a lock, which waits for that.
+//! it is committed, which is waited for before changed rows are read: see [`crate::committed`].
 //!
 //! Not every value arrives as it was, so a row that is copied again is compared again.
 
@@ -16,7 +16,7 @@ use crate::names::{Copy, quoted};
 use crate::place::Places;
 use crate::store::{Copied, Place};
 use crate::table::MovingTable;
-use crate::{throttle, write};
+use crate::{committed, throttle, write};
 use catalog::{ShardId, TableName};
 use shard::{LogPosition, RowStream, ServerConn};
 use std::cell::{Cell, RefCell};
@@ -312,17 +312,17 @@ impl Lane {
             true => table.sources.clone(),
             false => vec![self.source],
         };
+        let serving = self.shared.serving(table);
+        for source in &sources {
+            committed::wait_for(self.readers.on(*source).await?, (table, &serving), &rows).await?;
+        }
         // Which of them are gone, or elsewhere by now, is not looked up: what is there comes back.
         for target in &table.targets {
             let sql = format!("DELETE FROM {} WHERE {rows}", table.next());
             let conn = self.writers.on(*target).await?;
             patiently(conn, &sql).await?;
         }
-        let serving = self.shared.serving(table);
-        let sql = format!(
-            "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
-            table.selected
-        );
+        let sql = format!("SELECT {} FROM {serving} WHERE {rows}", table.selected);
         for source in &sources {
             self.copy_answer(table, *source, &sql).await?;
         }
@@ -399,18 +399,14 @@ impl Lane {
         };
         // Who is to work a part of the time does so in shorter turns: statements wait as long as one takes.
         let rows = STRETCH_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
-        let high = bound(conn, table, &shared.serving(table), (low.as_deref(), rows)).await?;
+        let serving = shared.serving(table);
+        let high = bound(conn, table, &serving, (low.as_deref(), rows)).await?;
+        let stretch = table.key.between(low.as_deref(), high.as_deref());
         // Elsewhere a snapshot is as new as the log; see `prepare`.
-        let lock = match conn.version.contains("MariaDB") {
-            true => "",
-            false => " LOCK IN SHARE MODE",
-        };
-        let sql = format!(
-            "SELECT {} FROM {} WHERE {}{lock}",
-            table.selected,
-            shared.serving(table),
-            table.key.between(low.as_deref(), high.as_deref())
-        );
+        if !conn.version.contains("MariaDB") {
+            committed::wait_for(conn, (table, &serving), &stretch).await?;
+        }
+        let sql = format!("SELECT {} FROM {serving} WHERE {stretch}", table.selected);
         let rows = self.copy_answer(table, source, &sql).await?;
         let copied = match high {
             Some(high) => Copied::UpTo(high),

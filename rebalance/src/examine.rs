@@ -224,16 +224,6 @@ async fn estimate(
         let create = definition(&mut conn, table).await?;
         let flavor = Flavor::from_version(&conn.version);
         obstacles.extend(beyond_copies(&create, flavor).map(|why| format!("{name} {why}")));
-        let has_both = !table.stays && table.targets.iter().any(|s| table.holders.contains(s));
-        if !flavor.mariadb
-            && has_both
-            && let Some(check) = checks::named(&create, &name.table, flavor)
-        {
-            obstacles.push(format!(
-                "{name} has the CHECK {check}, and MySQL allows that name once beside its new copy: \
-                 drop the constraint, and add it again without a name"
-            ));
-        }
     }
     // A shard that is drained gets an empty copy, for which a full disk has room.
     let gets_rows = |shard: &&ShardId| match &table.to {
@@ -295,6 +285,8 @@ async fn of_tables(
     out.obstacles.extend(beyond.map(|b| b.why));
     let found = in_the_servers(servers, (catalog, route), reshard).await?;
     out.obstacles.extend(found);
+    out.obstacles
+        .extend(checks::in_the_way(servers, route).await?);
     for table in &route.tables {
         let estimate = estimate(servers, table, &mut out.obstacles).await?;
         out.estimates.push(estimate);

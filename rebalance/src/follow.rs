@@ -188,7 +188,12 @@ impl Reader {
             Content::Statement { database, text } => {
                 self.statement((database, text), event.written_s)?;
             }
-            Content::Unreadable(why) => return Err(Trouble::new(why.to_string())),
+            Content::PartialUpdate { table_id } => self.partial_update(*table_id)?,
+            Content::Unreadable(why) => {
+                let text =
+                    format!("changes in a binary log cannot be read ({why}): cancel the job");
+                return Err(Trouble::lasting(text));
+            }
             Content::Other => {}
         }
         // What a rotation says of the next event is of the file that ends.
@@ -259,6 +264,16 @@ impl Reader {
             ))),
             false => Ok(()),
         }
+    }
+
+    fn partial_update(&self, table_id: u64) -> Result<(), Trouble> {
+        let Some((n, _)) = self.maps.get(&table_id) else {
+            return Ok(());
+        };
+        Err(Trouble::of_log(format!(
+            "a change of {} is in the binary log in parts: set binlog_row_value_options = ''",
+            self.tables[*n].name
+        )))
     }
 
     fn commit(&mut self, written_s: u32) {

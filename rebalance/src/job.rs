@@ -7,6 +7,7 @@ use crate::conns::Servers;
 use crate::cutover::undo;
 use crate::leave::leave;
 use crate::machine::{Duty, Reply, Stage, Switch, aims_at_switch, is_to_end};
+use crate::names::Copy;
 use crate::prepare::clean_up;
 use crate::progress::Reporter;
 use crate::table::Route;
@@ -23,6 +24,9 @@ use tokio::time::Instant;
 
 /// How often a job that waits for others looks whether it may begin.
 const LOOK: Duration = Duration::from_millis(200);
+
+/// The stage of a job whose old copies follow no more; its trouble says why.
+pub const NO_WAY_BACK: &str = "done; there is no way back";
 
 /// What a job works with.
 #[derive(Clone)]
@@ -123,27 +127,40 @@ async fn work(
     if let Some((catalog, now)) = cx.now().filter(|(_, now)| !now.phase.is_held()) {
         arrival::on_all((&cx.servers, &catalog), &now).await?;
     }
+    let is_back = route.serving == Copy::New;
     let Some(mut work) = Work::begin(cx, route, turn).await? else {
-        // The old copies may be the last ones: who drops them is a person, or the end of their time.
-        let text = "a server has lost changes, or is another one by now: the old copies follow no more, \
-                    and there is no way back; see that the rows are there, and end it with `shardctl \
-                    reshard finish`";
-        cx.report.trouble(&Trouble::new(text)).await;
-        while let Some((_, now)) = cx.now()
-            && matches!(now.phase, ReshardPhase::Switched(_))
-            && !is_to_end(&now, now_ms())
-        {
-            tokio::time::sleep(LOOK).await;
-        }
+        stay_without_way_back(cx, "a server has lost changes, or is another one by now").await;
         return Ok(());
     };
     let done = work.until_next_phase().await;
-    if let Err(e) = &done
-        && e.is_of_log()
-    {
-        work.forget().await?;
+    match &done {
+        Err(e) if e.is_of_log() => work.forget().await?,
+        Err(e) if e.is_lasting && is_back => {
+            drop(work);
+            // What is to be done before a switch is not possible any more.
+            let why = e.text.trim_end_matches(": cancel the job");
+            stay_without_way_back(cx, why).await;
+            return Ok(());
+        }
+        _ => {}
     }
     done
+}
+
+/// The old copies may be the last ones: who drops them is a person, or the end of their time.
+async fn stay_without_way_back(cx: &Context, why: &str) {
+    let text = format!(
+        "{why}: the old copies follow no more, and there is no way back; see that the rows are there, and \
+         end it with `shardctl reshard finish`"
+    );
+    cx.report.stage(NO_WAY_BACK);
+    cx.report.trouble(&Trouble::new(text)).await;
+    while let Some((_, now)) = cx.now()
+        && matches!(now.phase, ReshardPhase::Switched(_))
+        && !is_to_end(&now, now_ms())
+    {
+        tokio::time::sleep(LOOK).await;
+    }
 }
 
 pub(crate) fn now_ms() -> u64 {

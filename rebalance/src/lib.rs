@@ -17,6 +17,7 @@ mod attempt;
 mod cascade;
 mod changing;
 mod checks;
+mod committed;
 mod conns;
 mod copy;
 mod counters;
@@ -56,6 +57,7 @@ mod verify;
 mod work;
 mod write;
 
+pub use job::NO_WAY_BACK;
 pub use names::MOVE_DATABASE;
 
 use errors::{AvailabilityError, ClientError, TransactionError};
@@ -63,8 +65,8 @@ use meta_client::MetaError;
 use shard::ShardError;
 use txn::undo::is_killed_by_guard;
 
-/// ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK.
-const WAITED_IN_VAIN: [u16; 2] = [1205, 1213];
+/// ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT.
+const WAITED_IN_VAIN: [u16; 3] = [1205, 1213, 3572];
 /// ER_MASTER_FATAL_ERROR_READING_BINLOG: the place in the log is gone.
 const LOG_IS_GONE: u16 = 1236;
 
@@ -75,18 +77,34 @@ pub struct Trouble {
     text: String,
     /// A server's code, if it refused a statement.
     code: Option<u16>,
+    /// It stands in a log, where it would be met again: no further change can be followed.
+    is_lasting: bool,
 }
 
 impl Trouble {
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        let text = text.into();
-        Self { text, code: None }
+        Self::with_code(text.into(), None)
+    }
+
+    fn with_code(text: String, code: Option<u16>) -> Self {
+        Self {
+            text,
+            code,
+            is_lasting: false,
+        }
+    }
+
+    /// The log has something that the copies cannot get past.
+    pub(crate) fn lasting(text: String) -> Self {
+        Self {
+            is_lasting: true,
+            ..Self::new(text)
+        }
     }
 
     /// The log does not have what is needed: rows have to be copied anew.
     pub(crate) fn of_log(text: String) -> Self {
-        let code = Some(LOG_IS_GONE);
-        Self { text, code }
+        Self::with_code(text, Some(LOG_IS_GONE))
     }
 
     /// True if the log has lost what is needed.
@@ -96,8 +114,7 @@ impl Trouble {
 
     /// Somebody uses what is needed.
     pub(crate) fn in_use(text: String) -> Self {
-        let code = Some(WAITED_IN_VAIN[0]);
-        Self { text, code }
+        Self::with_code(text, Some(WAITED_IN_VAIN[0]))
     }
 
     /// The same, with what it was about in front.
@@ -127,8 +144,7 @@ impl From<ShardError> for Trouble {
             ShardError::Server { err, .. } => Some(err.code),
             ShardError::Unusable(_) => None,
         };
-        let text = e.to_string();
-        Self { text, code }
+        Self::with_code(e.to_string(), code)
     }
 }
 

@@ -43,10 +43,10 @@ pub(crate) fn check(
             Harm::Rows => Trouble::of_log(format!(
                 "a change of {name} is in the binary log as a statement: set binlog_format = ROW"
             )),
-            Harm::Structure => Trouble::new(format!(
+            Harm::Structure => Trouble::lasting(format!(
                 "{name} was changed on its shard past the proxies: cancel the job"
             )),
-            Harm::Unknown => Trouble::new(format!(
+            Harm::Unknown => Trouble::lasting(format!(
                 "{name} may have been changed on its shard past the proxies, by a statement that is not \
                  understood: cancel the job"
             )),

@@ -6,7 +6,7 @@ use crate::conns::{Role, Servers};
 use crate::names::{Copy, MOVE_DATABASE, quoted};
 use crate::store::Place;
 use crate::table::{MovingTable, Route};
-use crate::{arrival, triggers};
+use crate::{arrival, checks, triggers};
 use catalog::SameName;
 use catalog::{Catalog, Reshard, ShardId, TableName};
 use router::traits::is_word;
@@ -71,12 +71,13 @@ async fn make_copies(servers: &Servers, route: &Route) -> Result<(), Trouble> {
         let mut conn = servers.plain(*model).await?;
         let create = definition(&mut conn, table).await?;
         // Reference tables for a new shard were not examined before.
-        if let Some(why) = beyond_copies(&create, Flavor::from_version(&conn.version)) {
+        let flavor = Flavor::from_version(&conn.version);
+        if let Some(why) = beyond_copies(&create, flavor) {
             return Err(Trouble::new(format!("{} {why}", table.name)));
         }
         let create = match &table.crossing {
             Some(c) => format!("CREATE TABLE {} {}", table.next(), c.translation.create),
-            None => create,
+            None => checks::of_copy(&create, table, flavor),
         };
         for shard in &table.targets {
             let mut conn = servers.open(*shard, Role::Prepare).await?;
@@ -88,7 +89,8 @@ async fn make_copies(servers: &Servers, route: &Route) -> Result<(), Trouble> {
             }
             conn.run(&format!("DROP TABLE IF EXISTS {}", table.next()))
                 .await?;
-            conn.run(&create).await?;
+            let made = conn.run(&create).await;
+            made.map_err(|e| checks::explained(e.into(), table))?;
             triggers::try_on(&mut conn, table).await?;
         }
     }
@@ -162,7 +164,7 @@ async fn begin_to_follow(conn: &mut ServerConn) -> Result<LogPosition, Trouble> 
             let (file, offset) = file.zip(offset).ok_or_else(none)?;
             LogPosition::new(&file, offset)
         }
-        // Rows are read with locks there: they wait for what the log shows already.
+        // What the log shows already may not be committed yet: each stretch waits for that.
         false => conn.log_position().await?.ok_or_else(none)?,
     };
     // Rows of prepared branches stand in the log before this place, and are nowhere else yet.

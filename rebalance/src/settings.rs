@@ -6,7 +6,7 @@ use catalog::TableName;
 use shard::ServerConn;
 
 /// The setting, the value, and what it is needed for.
-const WANTED: [(&str, &str, &str); 5] = [
+const WANTED: [(&str, &str, &str); 6] = [
     ("log_bin", "ON", "changes are found in the binary log"),
     (
         "binlog_format",
@@ -24,6 +24,11 @@ const WANTED: [(&str, &str, &str); 5] = [
         "FULL",
         "the log would not have the keys of all rows",
     ),
+    (
+        "binlog_row_value_options",
+        "",
+        "updates of parts of JSON values are not read",
+    ),
 ];
 
 /// `None` where the server has no such setting.
@@ -38,7 +43,7 @@ pub(crate) async fn wrong(conn: &mut ServerConn) -> Result<Vec<String>, Trouble>
     let mut out = Vec::new();
     for (name, good, why) in WANTED {
         if let Some(value) = value(conn, name).await?.filter(|v| v != good) {
-            let shard = &conn.shard;
+            let (shard, good) = (&conn.shard, if good.is_empty() { "''" } else { good });
             out.push(format!(
                 "{name} is {value} on {shard}: {why}, so set it to {good}"
             ));

@@ -8,6 +8,7 @@ mod dump;
 mod guests;
 mod hints;
 mod locks;
+mod moves;
 mod name_case;
 mod on_copies;
 mod options;

@@ -17,11 +17,13 @@ mod leaving;
 mod ledger;
 mod load;
 mod mover;
+pub mod namesakes;
 mod newcomer;
 mod one_key;
 mod orders;
 mod prerequisites;
 mod trapped;
+pub mod undisturbed;
 mod unlogged;
 pub mod unshown;
 

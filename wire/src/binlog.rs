@@ -70,6 +70,11 @@ pub enum Content<'a> {
     TableMap(TableMap),
     /// Rows that changed.
     Rows(Rows<'a>),
+    /// MySQL: rows that changed, with parts of JSON values. They are not read.
+    PartialUpdate {
+        /// The number that a [`TableMap`] gave.
+        table_id: u64,
+    },
     /// A transaction is committed. MariaDB shows others as they are committed by a statement.
     Committed,
     /// The rows since the last transaction are those of a branch that is prepared.
@@ -162,7 +167,9 @@ fn content(kind: u8, mut r: Reader<'_>) -> Result<Content<'_>, Malformed> {
             Content::Prepared(xid(r)?)
         }
         kind::INCIDENT => Content::Unreadable("the server lost a part of its binary log"),
-        kind::PARTIAL_UPDATE => Content::Unreadable("binlog_row_value_options is PARTIAL_JSON"),
+        kind::PARTIAL_UPDATE => Content::PartialUpdate {
+            table_id: table_map::table_id(&mut r)?,
+        },
         kind::TRANSACTION_PAYLOAD => Content::Unreadable("binlog_transaction_compression is on"),
         k if kind::COMPRESSED.contains(&k) => Content::Unreadable("log_bin_compress is on"),
         k if kind::ROWS_1.contains(&k) || kind::ROWS_2.contains(&k) => Content::Rows(rows(k, r)?),
