@@ -52,5 +52,5 @@ PREPARE letters FROM 'UPDATE t SET name = ? WHERE id <= 2'
 EXECUTE letters USING @letter
 PREPARE letters FROM @query
 EXECUTE letters
-SET NAMES utf8mb4
+SET NAMES utf8mb4 COLLATE utf8mb4_general_ci
 SELECT id, HEX(name) FROM t ORDER BY id
