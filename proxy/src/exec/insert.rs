@@ -38,10 +38,9 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
         parts.push((part.shard, request(s, run, part.sql)));
         places.push(part.rows);
     }
+    let is_relayed = !route.returns_ids && !route.may_skip_ids && route.existing.is_empty();
     let (mut outcome, said) = match parts.as_slice() {
-        [(shard, request)]
-            if !route.returns_ids && !route.may_skip_ids && route.existing.is_empty() =>
-        {
+        [(shard, request)] if is_relayed => {
             let options = RelayOptions {
                 status_set: run.more,
                 insert_id: route.insert_id,
@@ -60,10 +59,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                 parts,
                 replicated: route.replicated,
                 insert_id: route.insert_id,
-                inserts: (insert.row_count() > 1).then_some(match insert.insert.ignore {
-                    true => Duplicates::Ignored,
-                    false => Duplicates::Changed,
-                }),
+                inserts: (insert.row_count() > 1).then_some(Duplicates::of(insert.insert.ignore)),
                 rows: match route.replicated {
                     true => Vec::new(),
                     false => places.clone(),

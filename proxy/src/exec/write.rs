@@ -40,6 +40,16 @@ pub(crate) enum Duplicates {
     Ignored,
 }
 
+impl Duplicates {
+    /// Those of a statement with IGNORE, or without.
+    pub(super) fn of(ignores: bool) -> Self {
+        match ignores {
+            true => Self::Ignored,
+            false => Self::Changed,
+        }
+    }
+}
+
 /// A write to several shards.
 pub(crate) struct Write {
     /// What goes where, ascending by shard.

@@ -65,7 +65,7 @@ pub(super) async fn write(
     let options = Options {
         counted,
         is_split: one.table.sharding().is_some(),
-        duplicates: duplicates(added),
+        duplicates: Duplicates::of(added.ignore),
         clock: clock.filter(|_| counted.is_some() || has_triggers),
         insert_id: (of_tail.last_insert_id || has_triggers).then_some(client.last.insert_id),
         behind: run
@@ -104,13 +104,6 @@ pub(super) async fn write(
         scratch.conn()?.run(&put_ids).await?;
     }
     Ok(())
-}
-
-fn duplicates(added: &Added) -> Duplicates {
-    match added.ignore {
-        true => Duplicates::Ignored,
-        false => Duplicates::Changed,
-    }
 }
 
 /// What LAST_INSERT_ID(expression) in ON DUPLICATE KEY UPDATE has left.
