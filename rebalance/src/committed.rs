@@ -1,20 +1,19 @@
 //! A log shows a change a moment before it is committed. A lock on its row waits for that, but whoever waits
 //! for one row while holding others keeps their writers waiting too, and closes deadlocks. So rows are locked
 //! together only where that needs no wait, and the others one by one. No lock is kept: a plain read that
-//! follows sees all that the log showed before, and later changes are found in the log.
+//! follows sees all that the log showed before, and later changes are found in the log. It is for MySQL: a
+//! snapshot of MariaDB is as new as its log.
 
 use crate::Trouble;
 use crate::table::MovingTable;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use wire::column::decode_text_row;
 
 /// How often a row is waited for, each time for the connection's innodb_lock_wait_timeout.
 const TRIES: u32 = 20;
 /// More than the longest key takes as it is shown.
 const KEY_BYTES_MAX: usize = 1 << 16;
-const SEEN_PAUSE: Duration = Duration::from_millis(5);
 
 /// Conditions that name one row each.
 type Keys = BTreeSet<String>;
@@ -33,17 +32,10 @@ pub(crate) async fn wait_for(
     condition: &str,
 ) -> Result<(), Trouble> {
     let mut rows = Rows { conn, table, copy };
-    let there = match rows.locked(condition, " NOWAIT").await {
-        Err(e) if e.is_for_lock() => rows.around_locks(condition).await?,
-        all => all?,
-    };
-    // On MariaDB a new row can be locked a moment before snapshots have it.
-    if !there.is_empty() {
-        for row in there.difference(&rows.keys(condition, "").await?) {
-            rows.wait_until_seen(row).await?;
-        }
+    match rows.locked(condition, " NOWAIT").await {
+        Err(e) if e.is_for_lock() => rows.around_locks(condition).await,
+        all => all.map(drop),
     }
-    Ok(())
 }
 
 impl Rows<'_> {
@@ -53,19 +45,12 @@ impl Rows<'_> {
     }
 
     async fn keys(&mut self, condition: &str, lock: &str) -> Result<Keys, Trouble> {
-        let (table, copy) = (self.table, self.copy);
-        // A lock on another index would not wait for a change of other columns. The rows of a cascade are
-        // found by one, so there all columns are read.
-        let (all, index) = match table.foreign_keys.iter().any(|k| k.changes_rows()) {
-            true => (table.fingerprint.as_str(), ""),
-            false => ("1", " FORCE INDEX (PRIMARY)"),
-        };
-        let key = &table.key;
+        let (key, copy) = (&self.table.key, self.copy);
+        // A lock on another index would not wait for a change of other columns.
         let sql = format!(
-            "SELECT {}, {all} FROM {copy}{index} WHERE {condition}{lock}",
+            "SELECT {} FROM {copy} FORCE INDEX (PRIMARY) WHERE {condition}{lock}",
             key.shown()
         );
-        // A cascade may have changed more rows than a whole answer takes.
         self.conn.query(sql.as_bytes()).await?;
         self.conn.flush().await?;
         let (mut rows, mut keys) = (RowStream::new(self.conn, KEY_BYTES_MAX), Keys::new());
@@ -84,46 +69,30 @@ impl Rows<'_> {
     }
 
     async fn locked(&mut self, condition: &str, how: &str) -> Result<Keys, Trouble> {
-        let share = match self.conn.version.contains("MariaDB") {
-            true => "LOCK IN SHARE MODE",
-            false => "FOR SHARE",
-        };
-        self.keys(condition, &format!(" {share}{how}")).await
+        self.keys(condition, &format!(" FOR SHARE{how}")).await
     }
 
-    /// Locks each of the rows once, of which somebody has some; gives those that were there.
-    async fn around_locks(&mut self, condition: &str) -> Result<Keys, Trouble> {
+    /// Locks each of the rows once, of which somebody has some.
+    async fn around_locks(&mut self, condition: &str) -> Result<(), Trouble> {
         let level = |level| format!("SET SESSION TRANSACTION ISOLATION LEVEL READ {level}");
         // What is being deleted is in the first list, and what is being inserted in the second.
         let mut all = self.keys(condition, "").await?;
         self.conn.run(&level("UNCOMMITTED")).await?;
         all.extend(self.keys(condition, "").await?);
         self.conn.run(&level("COMMITTED")).await?;
-        let mut there = self.locked(condition, " SKIP LOCKED").await?;
-        let skipped = &all - &there;
-        for row in skipped {
-            there.extend(self.one(&row).await?);
+        let free = self.locked(condition, " SKIP LOCKED").await?;
+        for row in all.difference(&free) {
+            self.one(row).await?;
         }
-        Ok(there)
-    }
-
-    /// Until snapshots have the row, or it is gone.
-    async fn wait_until_seen(&mut self, row: &str) -> Result<(), Trouble> {
-        for _ in 0..TRIES {
-            if self.one(row).await?.is_empty() || !self.keys(row, "").await?.is_empty() {
-                return Ok(());
-            }
-            tokio::time::sleep(SEEN_PAUSE).await;
-        }
-        Err(self.stay_locked())
+        Ok(())
     }
 
     /// Waits for one row, and holds no other meanwhile.
-    async fn one(&mut self, row: &str) -> Result<Keys, Trouble> {
+    async fn one(&mut self, row: &str) -> Result<(), Trouble> {
         for _ in 0..TRIES {
             match self.locked(row, "").await {
                 Err(e) if e.is_for_lock() => {}
-                done => return done,
+                done => return done.map(drop),
             }
         }
         Err(self.stay_locked())

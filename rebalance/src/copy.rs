@@ -3,7 +3,8 @@
 //!
 //! Why that is enough: a stretch is read after all changes were copied that it is not newer than, and a row
 //! that changes while a stretch is under way is copied again after it. A log shows a change a moment before
-//! it is committed, which is waited for before changed rows are read: see [`crate::committed`].
+//! it is committed, so changed rows are read with a lock, which waits for that. To wait for each alone, as
+//! [`crate::committed`] does for a stretch, would not keep up with busy writers.
 //!
 //! Not every value arrives as it was, so a row that is copied again is compared again.
 
@@ -312,17 +313,17 @@ impl Lane {
             true => table.sources.clone(),
             false => vec![self.source],
         };
-        let serving = self.shared.serving(table);
-        for source in &sources {
-            committed::wait_for(self.readers.on(*source).await?, (table, &serving), &rows).await?;
-        }
         // Which of them are gone, or elsewhere by now, is not looked up: what is there comes back.
         for target in &table.targets {
             let sql = format!("DELETE FROM {} WHERE {rows}", table.next());
             let conn = self.writers.on(*target).await?;
             patiently(conn, &sql).await?;
         }
-        let sql = format!("SELECT {} FROM {serving} WHERE {rows}", table.selected);
+        let serving = self.shared.serving(table);
+        let sql = format!(
+            "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
+            table.selected
+        );
         for source in &sources {
             self.copy_answer(table, *source, &sql).await?;
         }

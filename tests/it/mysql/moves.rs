@@ -95,7 +95,7 @@ async fn moves_on_mysql_disturb_nobody_or_say_why_they_cannot_be() {
         connect(servers[0].port).await,
         connect(servers[1].port).await,
     );
-    undisturbed::writers_go_on([&mut a, &mut b, &mut s1], &ctl).await;
+    undisturbed::writers_go_on([&mut a, &mut b], &ctl).await;
     namesakes::keep_their_constraints(&mut a, &ctl).await;
     a_chosen_name_is_there_once(&mut b, &ctl).await;
     the_log_has_to_be_read(&mut b, [&mut s1, &mut s2], &ctl).await;

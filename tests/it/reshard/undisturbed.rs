@@ -1,4 +1,4 @@
-//! Copying waits for a row that a transaction has, and keeps nobody from other rows meanwhile.
+//! The first copy waits for a row that a transaction has, and keeps nobody from other rows meanwhile.
 
 use super::namesakes::{Ctl, job_when};
 use super::run;
@@ -19,8 +19,8 @@ async fn is_not_kept_waiting(c: &mut Conn, sql: &str) {
     }
 }
 
-/// On a cluster with the shards s1 and s2; `direct` is a connection to the server of the first.
-pub async fn writers_go_on([a, b, direct]: [&mut Conn; 3], ctl: Ctl<'_>) {
+/// On a cluster with the shards s1 and s2.
+pub async fn writers_go_on([a, b]: [&mut Conn; 2], ctl: Ctl<'_>) {
     let rows = Vec::from_iter((1..=300).map(|k| format!("({k}, 0, 0)"))).join(", ");
     let statements = [
         "CREATE DATABASE l",
@@ -37,21 +37,10 @@ pub async fn writers_go_on([a, b, direct]: [&mut Conn; 3], ctl: Ctl<'_>) {
     is_not_kept_waiting(b, "UPDATE l.t SET v = v + 1 WHERE k = 5").await;
     run(a, &["UPDATE l.t SET v = 1 WHERE k = 1", "COMMIT"]).await;
     let job = job_when(ctl, |j| j["stage"] == "ready to switch");
-
-    // Two rows are to be copied again, and the second is locked by then.
-    let both =
-        "UPDATE l.t SET v = v + 1 WHERE k IN (2, 299); BEGIN; UPDATE l.t SET v = 7 WHERE k = 299";
-    run(direct, &[both]).await;
-    is_not_kept_waiting(b, "UPDATE l.t SET v = v + 1 WHERE k = 2").await;
-    run(
-        direct,
-        &["UPDATE l.t SET v = v + 1 WHERE k = 2", "ROLLBACK"],
-    )
-    .await;
     assert_eq!(ctl(&["cutover", &job, "--wait"]).0, 0);
     let sql = "SELECT k, v FROM l.t WHERE v > 0 ORDER BY k";
     let rows: Vec<(u32, u32)> = b.query(sql).await.unwrap();
-    assert_eq!(rows, [(1, 1), (2, 11), (5, 10), (299, 1), (300, 1)]);
+    assert_eq!(rows, [(1, 1), (5, 10), (300, 1)]);
     assert_eq!(ctl(&["finish", &job, "--yes"]).0, 0);
     job_when(ctl, |j| j.is_null());
 }
@@ -61,11 +50,7 @@ async fn copies_disturb_neither_writers_nor_each_other() {
     let cluster = Cluster::start("reshard-undisturbed", 2, &[]);
     let ctl = |args: &[&str]| crate::shardctl::at(cluster.admin, &[&["reshard"], args].concat());
     let (mut a, mut b) = (connect(cluster.port).await, connect(cluster.port).await);
-    writers_go_on(
-        [&mut a, &mut b, &mut connect(cluster.shard_port).await],
-        &ctl,
-    )
-    .await;
+    writers_go_on([&mut a, &mut b], &ctl).await;
     super::namesakes::keep_their_constraints(&mut a, &ctl).await;
     cluster.stop();
 }
