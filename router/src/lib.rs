@@ -16,6 +16,7 @@ pub mod mentions;
 pub mod names;
 mod offset;
 pub mod own_triggers;
+pub mod parameter_types;
 pub mod place;
 pub mod plan;
 pub mod privileges;

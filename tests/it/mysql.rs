@@ -12,6 +12,7 @@ mod moves;
 mod name_case;
 mod on_copies;
 mod options;
+mod parameters;
 mod recovery;
 mod variables;
 

@@ -2,13 +2,13 @@
 
 use super::named_text;
 use crate::exec::admission::{CarryOut, check_conditions};
-use crate::exec::{Run, call, leased, moving, plan};
+use crate::exec::{Run, call, leased};
 use crate::plans::CachedPlan;
 use crate::session::branch::Branch;
 use crate::session::statements::{PreparedText, TextKeeper};
 use crate::session::{Done, Outcome, Session, Stop};
 use crate::worker::in_use::Using;
-use catalog::{Catalog, ShardId};
+use catalog::ShardId;
 use errors::PrepareError;
 use router::traits::is_word;
 use router::{Plan, Planned, Refusal, Target};
@@ -18,7 +18,6 @@ use sql::ident::spelling_of;
 use sql::user_variable::one_spelling;
 use sql::{Lexed, TokenKind};
 use std::rc::Rc;
-use std::sync::Arc;
 use wire::reply::OkPacket;
 
 /// The statement name that stands at a token; names ignore case.
@@ -186,7 +185,7 @@ async fn still_there(
     let lexed = Lexed::new(text, known.mode, s.worker.flavor.get()).map_err(Refusal::syntax)?;
     let now = (s.client.database.clone(), s.client.settings.mode);
     (s.client.database, s.client.settings.mode) = (known.database.clone(), known.mode);
-    let open = when_open(s, text, lexed.clone()).await;
+    let open = named_text::when_open(s, text, lexed.clone()).await;
     (s.client.database, s.client.settings.mode) = now;
     let (catalog, plan) = open?;
     s.client.authorize(&catalog, &plan.privileges)?;
@@ -210,24 +209,6 @@ async fn still_there(
         call::check(s, shard, (text, &lexed.tokens)).await?;
     }
     Ok(Some((using, plan)))
-}
-
-/// The plan of a text once rows of its tables are not being switched to other shards.
-async fn when_open(
-    s: &mut Session,
-    text: &[u8],
-    mut lexed: Lexed,
-) -> Result<(Arc<Catalog>, Rc<CachedPlan>), Stop> {
-    let catalog = s.worker.catalog();
-    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    match &plan.moving {
-        Some(held) if !moving::may_go_on(s, held, &plan.statement)? => {
-            let again = moving::wait_until_open(s, held, (text, &lexed));
-            let again = Box::pin(again).await?;
-            Ok((again.catalog, again.plan))
-        }
-        _ => Ok((catalog, plan)),
-    }
 }
 
 /// No connection is asked for this name any more.

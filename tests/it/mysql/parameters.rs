@@ -1,0 +1,96 @@
+//! EXECUTE ... USING over MySQL shards, with values of every kind for columns of every kind.
+
+use super::{MySql, shard};
+use crate::cluster::{connect, connect_as, error_of};
+use crate::configured::Configured;
+use crate::logins::{PASSWORD, users};
+use crate::server_options::run;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error};
+
+/// A type, and the values of its rows. None of these may be refused in `c = ?`.
+const COLUMNS: [(&str, &str); 10] = [
+    ("BIGINT", "0,'1',-1,9007199254740992,9007199254740993"),
+    ("DECIMAL(30,2)", "1.1,9007199254740992,'9007199254740993'"),
+    ("DOUBLE", "1,1.1e0,'1.1'"),
+    ("DATE", "'2020-01-02',NULL"),
+    ("DATETIME", "'2020-01-02','2020-01-02 03:04:05'"),
+    ("TIME(1)", "'00:00:01','03:04:05','100:00:00','-1:00:00.5'"),
+    ("YEAR", "2001,'2020'"),
+    ("BIT(8)", "0,1,49"),
+    ("VARCHAR(9)", "1,'01','a'"),
+    ("JSON", "'1','1.1'"),
+];
+const FURTHER_VALUES: &str = "20200102,9007199254740992e0,'1a',_binary'1'";
+const CONDITIONS: [&str; 5] = [
+    "c = ?",
+    "c > ?",
+    "COALESCE(c) = ?",
+    "c IN (?, ?)",
+    "c BETWEEN ? AND ?",
+];
+
+/// The ids that a condition finds, or the code of an error.
+async fn found(c: &mut Conn, condition: &str, value: &str) -> Result<Vec<u32>, u16> {
+    // Anew for each value: a server keeps the types that an earlier one has changed.
+    let prepare = format!("PREPARE p FROM 'SELECT id FROM t WHERE {condition} ORDER BY id'");
+    run(c, &[&prepare, &format!("SET @v = {value}")]).await;
+    let using = vec!["@v"; condition.matches('?').count()].join(", ");
+    match c.query(format!("EXECUTE p USING {using}")).await {
+        Err(Error::Server(e)) => Err(e.code),
+        rows => Ok(rows.unwrap()),
+    }
+}
+
+async fn make_table(c: &mut Conn, kind: &str, values: &str) {
+    let create =
+        format!("CREATE TABLE t (id INT PRIMARY KEY, c {kind}) COMMENT 'shard by hash(id)'");
+    let prepare = "PREPARE fill FROM 'INSERT INTO t VALUES (?, ?)'";
+    run(c, &["DROP TABLE IF EXISTS t", &create]).await;
+    for (id, value) in values.split(',').enumerate() {
+        let set = format!("SET @id = {id}, @v = {value}");
+        run(c, &[prepare, &set, "EXECUTE fill USING @id, @v"]).await;
+    }
+}
+
+#[tokio::test]
+async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
+    const REFUSED: u16 = 1235;
+    /// ER_WRONG_VALUE, for a literal that is no date.
+    const NO_DATE: u16 = 1525;
+    let dir = crate::folder::Folder::new("mysql-parameters");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let shards = servers.each_ref().map(shard);
+    let proxy = Configured::start("mysql-parameters-proxy", &shards, &users());
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let mut plain = connect(servers[1].port).await;
+    run(&mut c, &["CREATE DATABASE spread", "USE spread"]).await;
+    run(&mut plain, &["CREATE DATABASE plain", "USE plain"]).await;
+    let lists = COLUMNS.iter().map(|c| c.1).chain([FURTHER_VALUES]);
+    let values = std::collections::BTreeSet::from_iter(lists.flat_map(|l| l.split(',')));
+    let mut differences = Vec::new();
+    for (kind, own) in COLUMNS {
+        make_table(&mut c, kind, own).await;
+        make_table(&mut plain, kind, own).await;
+        for condition in CONDITIONS {
+            for value in &values {
+                let ours = found(&mut c, condition, value).await;
+                let theirs = found(&mut plain, condition, value).await;
+                let must_run = condition == "c = ?" && own.split(',').any(|v| v == *value);
+                if ours != theirs && (must_run || !matches!(ours, Err(REFUSED | NO_DATE))) {
+                    differences.push(format!("{kind}, {condition}, {value}: {ours:?} {theirs:?}"));
+                }
+            }
+        }
+    }
+    assert!(differences.is_empty(), "{differences:#?}");
+
+    // The types are those of the table as it is now.
+    make_table(&mut c, "BIGINT", "2001").await;
+    assert_eq!(found(&mut c, "c > ?", "1").await, Ok(vec![0]));
+    run(&mut c, &["ALTER TABLE t MODIFY c YEAR"]).await;
+    assert_eq!(error_of(&mut c, "EXECUTE p USING @v").await.0, REFUSED);
+    let untyped = "PREPARE p FROM 'SET @n = (SELECT COUNT(*) FROM t WHERE c > ?)'";
+    run(&mut c, &[untyped]).await;
+    assert_eq!(error_of(&mut c, "EXECUTE p USING @v").await.0, REFUSED);
+}
