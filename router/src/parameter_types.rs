@@ -1,5 +1,6 @@
-//! MySQL gives a parameter the type of what it is compared with, and converts its value to that. A literal is
-//! compared by other rules. So a value of EXECUTE becomes a literal only where both mean the same (decision 54).
+//! MySQL gives a parameter the type of what it is compared with, and converts its value to that. A literal
+//! is compared by other rules. So a value of EXECUTE becomes a literal only where both mean the same
+//! (decision 54).
 
 use crate::traits::is_word;
 use sql::Token;
@@ -14,8 +15,8 @@ const DECIMAL_DIGITS_MAX: usize = 30;
 /// Other numbers are taken for years in some comparisons, and not in others.
 const YEARS: RangeInclusive<u16> = 1901..=2155;
 
-/// Makes each value one whose literal means what the parameter does. `types` are the column types that a MySQL
-/// server has given to the parameters of the text; `None` if no server prepares it.
+/// Makes each value one whose literal means what the parameter does. `types` are the column types that a
+/// MySQL server has given to the parameters of the text; `None` if no server prepares it.
 ///
 /// # Errors
 /// The end of the sentence "... is not supported with a parameter", if there is no such literal.
@@ -58,7 +59,8 @@ fn fit_one(value: &mut ParameterValue, kind: u8) -> Result<(), &'static str> {
             let is_small = unsigned.parse().is_ok_and(|n: f64| n < EXACT_AS_DOUBLE);
             require(
                 is_exact_number || is_small && (!is_text || is_digits(unsigned)),
-                "for an integer that gets a text other than up to 15 digits, or a larger DOUBLE, on MySQL servers",
+                "for an integer that gets a text other than up to 15 digits, or a larger DOUBLE, \
+                 on MySQL servers",
             )
         }
         t::DECIMAL | t::NEWDECIMAL if !is_exact_number => {
