@@ -142,7 +142,7 @@ impl IdBlocks {
                 if given < b.free.start {
                     return Ok(());
                 }
-                if given + 1 < b.free.end {
+                if given.saturating_add(1) < b.free.end {
                     b.free.start = given + 1;
                     return Ok(());
                 }

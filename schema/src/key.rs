@@ -12,6 +12,8 @@ const KEY_COLUMNS_MAX: usize = 8;
 const DECIMAL_DIGITS_MAX: u8 = 36;
 /// Largest id in a column that is no integer: doubles are exact up to here.
 const EXACT_DOUBLE: u64 = 1 << 53;
+/// The same for FLOAT.
+const EXACT_FLOAT: u64 = 1 << 24;
 
 /// The type of a column in its parts: `decimal(10,2) unsigned` is decimal, 10 and 2, unsigned.
 struct TypeParts<'a> {
@@ -57,8 +59,10 @@ impl<'a> TypeParts<'a> {
 /// The AUTO_INCREMENT column.
 pub fn auto_increment(table: &TableDefinition) -> Option<AutoIncrement> {
     let c = table.columns.iter().find(|c| c.auto_increment)?;
-    let max = match TypeParts::of(c).integer_bounds() {
+    let parts = TypeParts::of(c);
+    let max = match parts.integer_bounds() {
         Some((_, max)) => u64::try_from(max).unwrap_or(u64::MAX),
+        None if parts.base == "float" => EXACT_FLOAT,
         None => EXACT_DOUBLE,
     };
     Some(AutoIncrement {

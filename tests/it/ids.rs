@@ -358,3 +358,64 @@ async fn ids_that_are_given_leave_last_insert_id() {
         assert_eq!(said, Some(last), "{id:?}");
     }
 }
+
+#[tokio::test]
+async fn an_id_that_is_refused_does_not_use_up_the_others() {
+    let beyond = ["99999999999, 1)", "18446744073709551615, 1)"];
+    let new = [
+        "2147483647, 1)",
+        "2147483647, 1) ON DUPLICATE KEY UPDATE u = u",
+    ];
+    let (mut c, _db) = database().await;
+    for (rule, rows) in [
+        ("HASH (id)", beyond),
+        ("REFERENCE", beyond),
+        ("HASH (u)", new),
+    ] {
+        let create = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL) SHARD BY";
+        c.query_drop(format!("{create} {rule}")).await.unwrap();
+        for row in rows {
+            c.query_drop("INSERT INTO t (u) VALUES (1)").await.unwrap();
+            error_of(&mut c, &format!("INSERT INTO t VALUES ({row}")).await;
+            c.query_drop("INSERT INTO t (u) VALUES (2)").await.unwrap();
+        }
+        c.query_drop("DROP TABLE t").await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn ids_end_where_a_float_stops_counting() {
+    let (mut c, _db) = database().await;
+    let create = "CREATE TABLE t (id FLOAT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL) \
+                  AUTO_INCREMENT = 16777217 SHARD BY HASH (u)";
+    c.query_drop(create).await.unwrap();
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO t (u) VALUES (1)").await.0,
+        1467
+    );
+}
+
+#[tokio::test]
+async fn default_is_the_id_zero_where_zero_is_a_value() {
+    let (mut c, _db) = database().await;
+    c.query_drop("SET sql_mode = NO_AUTO_VALUE_ON_ZERO")
+        .await
+        .unwrap();
+    for (rule, ids) in [
+        ("SINGLE", &[0][..]),
+        ("REFERENCE", &[0]),
+        ("HASH (id)", &[]),
+        ("HASH (u)", &[]),
+    ] {
+        let create = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL) SHARD BY";
+        c.query_drop(format!("{create} {rule}")).await.unwrap();
+        let insert = "INSERT INTO t VALUES (DEFAULT, 5)";
+        match ids {
+            [] => assert_eq!(error_of(&mut c, insert).await.0, 1235, "{rule}"),
+            _ => c.query_drop(insert).await.unwrap(),
+        }
+        let found: Vec<u32> = c.query("SELECT id FROM t").await.unwrap();
+        assert_eq!(found, ids, "{rule}");
+        c.query_drop("DROP TABLE t").await.unwrap();
+    }
+}

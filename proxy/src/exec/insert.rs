@@ -112,6 +112,7 @@ async fn with_stored_id(
 /// Ids for the rows without one, in the order of the rows: behind those that rows before them give.
 async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>, Stop> {
     let (mut out, mut given) = (Vec::new(), None);
+    let last = last_new_id(s, &insert.table);
     let rows = ids.rows.chunk_by(|a, b| is_generated(a) == is_generated(b));
     for alike in rows {
         match alike.first() {
@@ -121,13 +122,24 @@ async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>
                 }
                 out.extend(consecutive(s, &insert.table, alike.len() as u64).await?);
             }
-            _ => given = given.max(alike.iter().filter_map(RowId::given).max()),
+            _ => {
+                let own = alike.iter().filter_map(RowId::given);
+                given = given.max(own.filter(|id| Some(*id) <= last).max());
+            }
         }
     }
     if let Some(max) = given {
         s.worker.ids.observe(insert.table.id, max).await?;
     }
     Ok(out)
+}
+
+/// The largest id that a statement can give a new row; `None` if it must not give any. The sequence never
+/// goes back, so ids that are refused must not raise it: one of them could use it up.
+fn last_new_id(s: &Session, table: &Table) -> Option<u64> {
+    let may_give = table.sequence_key().is_none() || s.worker.shared.config.explicit_ids;
+    let max = table.auto_increment.as_ref().map_or(u64::MAX, |id| id.max);
+    may_give.then_some(max)
 }
 
 fn is_generated(id: &RowId) -> bool {

@@ -21,6 +21,8 @@ pub(crate) struct SessionSettings {
     pub zero_is_value: bool,
     /// Strings are UTF-8.
     pub utf8: bool,
+    /// Strings are converted from utf8mb3, which makes `?` of each byte of a letter of four.
+    pub from_utf8mb3: bool,
     /// autocommit=1.
     pub autocommit: bool,
     /// sql_select_limit, if the session has set it.
@@ -41,6 +43,7 @@ impl SessionSettings {
             mode,
             zero_is_value,
             utf8: true,
+            from_utf8mb3: false,
             autocommit: true,
             select_limit: None,
             wait_timeout: None,
@@ -51,6 +54,8 @@ impl SessionSettings {
     /// Takes new settings and what follows from them.
     pub(crate) fn put(&mut self, worker: &Worker, settings: Settings) {
         self.utf8 = settings.client_charset().starts_with("utf8") && settings.keeps_strings();
+        self.from_utf8mb3 = matches!(settings.client_charset(), "utf8" | "utf8mb3")
+            && settings.connection_charset() == "utf8mb4";
         if let Some(mode) = settings.get("sql_mode") {
             self.mode = LexMode::from_sql_mode(mode.trim_matches('\''));
             self.zero_is_value = mode.to_ascii_uppercase().contains("NO_AUTO_VALUE_ON_ZERO");

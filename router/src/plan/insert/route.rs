@@ -1,5 +1,6 @@
 //! Values of one execution of an INSERT: ids of its rows, and the shard of each.
 
+use super::existing::given_id;
 use super::{ExistingRows, InsertPlan, Part, PartSql};
 use crate::Refusal;
 use crate::args::{Args, ParamRef, Source};
@@ -96,6 +97,11 @@ impl InsertPlan {
             return Ok(RowId::Generated);
         };
         let given = match value.kind {
+            // A server takes DEFAULT for 0. Plans of tables whose ids are unique by their sequence do not.
+            ValueKind::Default if zero_is_value => match self.table.sequence_key() {
+                Some(_) => return Err(given_id(&self.table)),
+                None => Some(0),
+            },
             ValueKind::Null | ValueKind::Default => return Ok(RowId::Generated),
             ValueKind::Expression => return Err(self.odd_id()),
             ValueKind::Param(n) => match args.params.get(usize::from(n)) {
