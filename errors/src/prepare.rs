@@ -48,6 +48,11 @@ area! {
         "EXECUTE of a text that is not for one server alone is not supported with a parameter {place}; \
          write a user variable there, or use the prepared statements of your driver";
 
+    /// The values of a driver's prepared SET or CREATE TABLE are written into its text.
+    ParameterOfQuery { place: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "a query in a prepared SET or CREATE TABLE is not supported with a parameter {place}; send a value \
+         of the type that it is compared with, or use SELECT ... INTO or INSERT ... SELECT";
+
     /// Bulk executions are for INSERT, REPLACE, UPDATE and DELETE.
     NotInBulk = ER_UNSUPPORTED_PS, Mistake, No:
         "This command is not supported in bulk executions, which are for INSERT, REPLACE, UPDATE and DELETE";

@@ -9,6 +9,7 @@ mod get_diagnostics;
 mod named_text;
 mod resolve;
 mod set_statement;
+pub(crate) mod typed_values;
 
 use crate::exec::admission::admitted;
 use crate::exec::kill::kill;

@@ -1,11 +1,13 @@
 //! MySQL gives a parameter the type of what it is compared with, and converts its value to that. A literal
-//! is compared by other rules. So a value of EXECUTE becomes a literal only where both mean the same
-//! (decision 54).
+//! is compared by other rules. So a value becomes a literal only where both mean the same (decision 54).
 
 use crate::traits::is_word;
-use sql::Token;
+use crate::{Local, Plan};
+use sql::ddl::Ddl;
 use sql::parameters::ParameterValue;
-use std::ops::RangeInclusive;
+use sql::splice::without_version_marks;
+use sql::{Token, TokenKind};
+use std::ops::{Range, RangeInclusive};
 use wire::column::column_type as t;
 
 /// Whole numbers below this are exact as a DOUBLE, by which a literal of another kind may be compared.
@@ -15,28 +17,88 @@ const DECIMAL_DIGITS_MAX: usize = 30;
 /// Other numbers are taken for years in some comparisons, and not in others.
 const YEARS: RangeInclusive<u16> = 1901..=2155;
 
+/// True for SET and CREATE TABLE, whose `?` may stand for values.
+pub fn takes_values(plan: &Plan) -> bool {
+    match plan {
+        Plan::Local(local) => matches!(**local, Local::Set(_)),
+        Plan::Ddl(ddl) => matches!(ddl.ddl, Ddl::CreateTable(_)),
+        _ => false,
+    }
+}
+
+/// The queries in a SET or CREATE TABLE, as one that a server can prepare in its place.
+#[derive(Debug, PartialEq, Eq)]
+pub struct InnerQuery {
+    /// Its text.
+    pub text: Vec<u8>,
+    /// For each of its parameters, the number of that parameter in the whole statement.
+    pub parameters: Vec<usize>,
+}
+
+/// `None` for other statements, and if no query of this one has a parameter.
+pub fn inner_query(plan: &Plan, (text, tokens): (&[u8], &[Token])) -> Option<InnerQuery> {
+    let is_in = |range: &Range<usize>, t: &Token| range.contains(&(t.start as usize));
+    let (head, parts): (&[u8], Vec<Range<usize>>) = match plan {
+        Plan::Local(local) => {
+            let Local::Set(list) = &**local else {
+                return None;
+            };
+            let queries = Vec::from_iter(tokens.iter().filter(|t| begins_query(text, **t)));
+            let values = list.iter().map(|a| a.value.clone());
+            let reading = values.filter(|value| queries.iter().any(|t| is_in(value, t)));
+            (b"SELECT ", reading.collect())
+        }
+        Plan::Ddl(ddl) => {
+            let Ddl::CreateTable(table) = &ddl.ddl else {
+                return None;
+            };
+            let query = tokens.get(table.query?)?.start as usize..text.len();
+            (b"", Vec::from([query]))
+        }
+        _ => return None,
+    };
+    let all = tokens.iter().filter(|t| t.kind == TokenKind::Param);
+    let inner = all
+        .enumerate()
+        .filter(|(_, t)| parts.iter().any(|part| is_in(part, t)));
+    let parameters = Vec::from_iter(inner.map(|(n, _)| n));
+    let whole = without_version_marks(text, tokens);
+    let parts = Vec::from_iter(parts.into_iter().filter_map(|part| whole.get(part)));
+    let text = [head, &parts.join(&b", "[..])].concat();
+    (!parameters.is_empty()).then_some(InnerQuery { text, parameters })
+}
+
+fn begins_query(text: &[u8], token: Token) -> bool {
+    is_word(text, token, b"SELECT") || is_word(text, token, b"TABLE")
+}
+
 /// Makes each value one whose literal means what the parameter does. `types` are the column types that a
-/// MySQL server has given to the parameters of the text; `None` if no server prepares it.
+/// MySQL server has given to the parameters of the text.
 ///
 /// # Errors
 /// The end of the sentence "... is not supported with a parameter", if there is no such literal.
 pub fn fit(
     (text, tokens): (&[u8], &[Token]),
-    types: Option<&[u8]>,
+    types: &[u8],
     values: &mut [ParameterValue],
 ) -> Result<(), &'static str> {
-    let has = |word: &[u8]| tokens.iter().any(|token| is_word(text, *token, word));
-    let Some(types) = types else {
-        return match has(b"SELECT") {
-            true => Err("beside a query in SET or a definition, on MySQL servers"),
-            false => Ok(()),
-        };
-    };
-    if types.contains(&t::JSON) && has(b"BETWEEN") {
+    if types.contains(&t::JSON) && tokens.iter().any(|t| is_word(text, *t, b"BETWEEN")) {
         return Err("of type JSON beside a BETWEEN, on MySQL servers");
     }
     let mut all = values.iter_mut().zip(types);
     all.try_for_each(|(value, kind)| fit_one(value, *kind))
+}
+
+/// A driver's DATE, TIME or TIMESTAMP has its type already.
+fn fit_temporal(literal: &str, kind: u8) -> Result<(), &'static str> {
+    let fits = match kind {
+        t::DATE | t::DATETIME | t::TIMESTAMP => !literal.starts_with("TIME'"),
+        t::TIME => literal.starts_with("TIME'"),
+        t::VARCHAR | t::VAR_STRING | t::STRING => true,
+        _ => false,
+    };
+    let otherwise = "of another type that gets a date or a time, on MySQL servers";
+    fits.then_some(()).ok_or(otherwise)
 }
 
 fn fit_one(value: &mut ParameterValue, kind: u8) -> Result<(), &'static str> {
@@ -50,6 +112,9 @@ fn fit_one(value: &mut ParameterValue, kind: u8) -> Result<(), &'static str> {
     // CALL gets the variable itself.
     if !is_text && (written.eq_ignore_ascii_case("NULL") || written.starts_with('@')) {
         return Ok(());
+    }
+    if !is_text && written.ends_with('\'') {
+        return fit_temporal(written, kind);
     }
     let require = |fits: bool, otherwise| fits.then_some(()).ok_or(otherwise);
     let unsigned = written.strip_prefix('-').unwrap_or(written);

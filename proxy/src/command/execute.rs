@@ -11,6 +11,7 @@ use crate::session::{Done, Session, Stop};
 use crate::statement;
 use catalog::Catalog;
 use router::args::ParamRef;
+use router::parameter_types::takes_values;
 use router::traits::is_word;
 use router::{Local, Plan};
 use std::rc::Rc;
@@ -64,7 +65,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> D
             plan,
             catalog,
         };
-        match !bound.params.is_empty() && as_text::takes_values(&plan.plan) {
+        match !bound.params.is_empty() && takes_values(&plan.plan) {
             true => as_text::run(s, run, &bound).await,
             false => statement::run(s, run).await,
         }

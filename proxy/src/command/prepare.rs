@@ -7,6 +7,7 @@ use crate::session::outcome::Conditions;
 use crate::session::statements::ClientStatement;
 use crate::session::{Done, Outcome, Session};
 use router::Refusal;
+use router::parameter_types::takes_values;
 use sql::Lexed;
 use std::cell::{Cell, RefCell};
 use wire::cached_columns::SentColumns;
@@ -73,7 +74,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Done {
 
 /// The definition of a statement that the proxy runs itself: it may take values, and gives no rows.
 fn with_places(s: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
-    let places = match as_text::takes_values(&plan.plan) {
+    let places = match takes_values(&plan.plan) {
         true => as_text::places(lexed),
         false => 0,
     };

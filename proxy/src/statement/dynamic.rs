@@ -185,7 +185,7 @@ async fn still_there(
     let lexed = Lexed::new(text, known.mode, s.worker.flavor.get()).map_err(Refusal::syntax)?;
     let now = (s.client.database.clone(), s.client.settings.mode);
     (s.client.database, s.client.settings.mode) = (known.database.clone(), known.mode);
-    let open = named_text::when_open(s, text, lexed.clone()).await;
+    let open = super::typed_values::when_open(s, text, lexed.clone()).await;
     (s.client.database, s.client.settings.mode) = now;
     let (catalog, plan) = open?;
     s.client.authorize(&catalog, &plan.privileges)?;

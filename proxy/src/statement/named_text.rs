@@ -1,22 +1,19 @@
 //! Texts of PREPARE that no single connection can keep: those for several shards, for the proxy itself, and
 //! those with values of the session. The session keeps them, and EXECUTE runs one as if it had been sent.
 
+use super::typed_values;
 use crate::exec::admission::CarryOut;
 use crate::exec::planned_text::PlannedText;
-use crate::exec::{Run, columns, default_shard, leased, moving, plan, reading};
-use crate::plans::CachedPlan;
+use crate::exec::{Run, columns, default_shard, leased, reading};
 use crate::session::statements::PreparedText;
 use crate::session::{Done, Outcome, Session, Stop};
-use catalog::{Catalog, ShardId};
+use catalog::ShardId;
 use errors::PrepareError;
-use router::{Local, Plan, Refusal, parameter_types};
+use router::{Local, Plan, Refusal};
 use shard::ServerConn;
 use sql::cursor::Cursor;
 use sql::parameters::{self, Given, ParameterValue};
 use sql::{Lexed, TokenKind};
-use std::rc::Rc;
-use std::sync::Arc;
-use wire::column::ResultColumn;
 use wire::reply::OkPacket;
 
 /// Keeps a text under a name, once a shard has found its tables and columns.
@@ -51,7 +48,9 @@ pub(super) async fn execute(
             uses = matches!(&run.plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_)));
             statement(s, run).await
         };
-        let done = match Box::pin(fit_to_types(s, (text, &mut values), run)).await {
+        let refusal = |place| PrepareError::ParameterPlace { place };
+        let fitted = typed_values::fit(s, (text, &mut values), run, refusal);
+        let done = match Box::pin(fitted).await {
             Ok(()) => run_with(s, (text, &values), run, noting).await,
             Err(stop) => Err(stop),
         };
@@ -61,56 +60,6 @@ pub(super) async fn execute(
         done
     })
     .await
-}
-
-/// Asks a MySQL server which types the parameters of a text have now, and fits the values to them.
-async fn fit_to_types(
-    s: &mut Session,
-    (text, values): (&[u8], &mut [ParameterValue]),
-    run: Run<'_>,
-) -> Result<(), Stop> {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    if flavor.mariadb || values.is_empty() {
-        return Ok(());
-    }
-    let lexed = Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?;
-    // Idle connections go back before the session waits for others.
-    s.branches.release_idle();
-    let (catalog, plan) = when_open(s, text, lexed.clone()).await?;
-    s.client.authorize(&catalog, &plan.privileges)?;
-    let inner = Run {
-        text,
-        lexed: &lexed,
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
-    let prepared = columns::of_statement(s, inner).await?;
-    s.branches.release_idle();
-    let type_of = |definition: &Vec<u8>| ResultColumn::decode(definition).map(|c| c.kind);
-    let types = prepared.map(|p| p.params.iter().map(type_of).collect::<Result<Vec<_>, _>>());
-    let types = types.transpose().map_err(|_| "whose type cannot be read");
-    let fitted =
-        types.and_then(|t| parameter_types::fit((text, &lexed.tokens), t.as_deref(), values));
-    Ok(fitted.map_err(|place| PrepareError::ParameterPlace { place })?)
-}
-
-/// The plan of a text once rows of its tables are not being switched to other shards.
-pub(super) async fn when_open(
-    s: &mut Session,
-    text: &[u8],
-    mut lexed: Lexed,
-) -> Result<(Arc<Catalog>, Rc<CachedPlan>), Stop> {
-    let catalog = s.worker.catalog();
-    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    match &plan.moving {
-        Some(held) if !moving::may_go_on(s, held, &plan.statement)? => {
-            let again = moving::wait_until_open(s, held, (text, &lexed));
-            let again = Box::pin(again).await?;
-            Ok((again.catalog, again.plan))
-        }
-        _ => Ok((catalog, plan)),
-    }
 }
 
 /// Runs a text with these values for its `?`.

@@ -18,7 +18,7 @@ pub enum Given<'t> {
 /// The value of a parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParameterValue {
-    /// A number, NULL or a variable, as a statement has it under every sql_mode.
+    /// A number, NULL, a variable or a typed date or time, as a statement has it under every sql_mode.
     Literal(Vec<u8>),
     /// The digits of a BIGINT UNSIGNED.
     Unsigned(String),
@@ -60,8 +60,8 @@ pub fn with_values(
     values: &[ParameterValue],
 ) -> Result<Vec<u8>, &'static str> {
     let start = Cursor::new(text, tokens, mode);
-    if !flavor.mariadb && mixes_kinds(start, tokens, values) {
-        return Err("in an IN list or a BETWEEN that has both texts and numbers, on MySQL servers");
+    if !flavor.mariadb {
+        check_kinds(start, values)?;
     }
     let mut splices = Splices::default();
     let mut values = values.iter();
@@ -162,8 +162,15 @@ fn row_count(value: &ParameterValue, flavor: Flavor) -> Option<Vec<u8>> {
     is_whole.then(|| digits.into())
 }
 
-/// True if an IN list or a BETWEEN with a parameter has texts and numbers. Such literals are all compared as
-/// DOUBLE, where MySQL gives each parameter the type of the column.
+/// Refuses an IN list or a BETWEEN with a parameter that has texts and numbers. Such literals are all
+/// compared as DOUBLE, where MySQL gives each parameter the type of the column.
+pub fn check_kinds(start: Cursor<'_>, values: &[ParameterValue]) -> Result<(), &'static str> {
+    match mixes_kinds(start, start.rest(), values) {
+        true => Err("in an IN list or a BETWEEN that has both texts and numbers, on MySQL servers"),
+        false => Ok(()),
+    }
+}
+
 fn mixes_kinds(start: Cursor<'_>, tokens: &[Token], values: &[ParameterValue]) -> bool {
     let mut values = values.iter();
     // For each token that is a value, whether it is a text.

@@ -1,4 +1,4 @@
-//! EXECUTE ... USING over MySQL shards, with values of every kind for columns of every kind.
+//! Parameters that become literals, over MySQL shards: values of every kind for columns of every kind.
 
 use super::{MySql, shard};
 use crate::cluster::{connect, connect_as, error_of};
@@ -6,8 +6,11 @@ use crate::configured::Configured;
 use crate::logins::{PASSWORD, users};
 use crate::server_options::run;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Error};
+use mysql_async::{Conn, Error, Value};
 
+const REFUSED: u16 = 1235;
+/// ER_WRONG_VALUE, for a literal that is no date.
+const NO_DATE: u16 = 1525;
 /// A type, and the values of its rows. None of these may be refused in `c = ?`.
 const COLUMNS: [(&str, &str); 10] = [
     ("BIGINT", "0,'1',-1,9007199254740992,9007199254740993"),
@@ -55,9 +58,6 @@ async fn make_table(c: &mut Conn, kind: &str, values: &str) {
 
 #[tokio::test]
 async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
-    const REFUSED: u16 = 1235;
-    /// ER_WRONG_VALUE, for a literal that is no date.
-    const NO_DATE: u16 = 1525;
     let dir = crate::folder::Folder::new("mysql-parameters");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards = servers.each_ref().map(shard);
@@ -90,7 +90,67 @@ async fn execute_finds_the_rows_of_one_mysql_server_or_fails() {
     assert_eq!(found(&mut c, "c > ?", "1").await, Ok(vec![0]));
     run(&mut c, &["ALTER TABLE t MODIFY c YEAR"]).await;
     assert_eq!(error_of(&mut c, "EXECUTE p USING @v").await.0, REFUSED);
-    let untyped = "PREPARE p FROM 'SET @n = (SELECT COUNT(*) FROM t WHERE c > ?)'";
-    run(&mut c, &[untyped]).await;
+    let set = "PREPARE p FROM 'SET @n = (SELECT COUNT(*) FROM t WHERE c > ?)'";
+    run(&mut c, &[set]).await;
     assert_eq!(error_of(&mut c, "EXECUTE p USING @v").await.0, REFUSED);
+    run(&mut c, &["SET @v = 2000", "EXECUTE p USING @v"]).await;
+    assert_eq!(c.query_first("SELECT @n").await.unwrap(), Some(1));
+
+    queries_in_a_drivers_set_and_create_table(&mut c, &mut plain).await;
+}
+
+/// The ids that a condition finds as a driver's statement has it, or the code of an error.
+async fn found_by(c: &mut Conn, (sql, read): (&str, &str), value: &Value) -> Result<Vec<u32>, u16> {
+    let statement = c.prep(sql).await.unwrap();
+    let values = vec![value.clone(); sql.matches('?').count()];
+    let done = c.exec_drop(&statement, values).await;
+    c.close(statement).await.unwrap();
+    match done {
+        Err(Error::Server(e)) => Err(e.code),
+        done => Ok(done.and(c.query(read).await).unwrap()),
+    }
+}
+
+async fn queries_in_a_drivers_set_and_create_table(c: &mut Conn, plain: &mut Conn) {
+    let values: [Value; 10] = [
+        1.into(),
+        2001.into(),
+        1.1f64.into(),
+        9007199254740992f64.into(),
+        "1".into(),
+        "9007199254740993".into(),
+        "03:04:05".into(),
+        Value::Date(2020, 1, 2, 0, 0, 0, 0),
+        Value::Date(2020, 1, 2, 3, 4, 5, 0),
+        Value::Time(false, 0, 3, 4, 5, 0),
+    ];
+    let sets = CONDITIONS.map(|condition| {
+        format!("SET @a = ?, @n = (SELECT BIT_OR(1 << id) FROM t WHERE {condition}), @b = ?")
+    });
+    let create = "CREATE TABLE made (PRIMARY KEY (id)) SELECT id FROM t WHERE c > ?";
+    let mut differences = Vec::new();
+    for (kind, own) in COLUMNS {
+        make_table(c, kind, own).await;
+        make_table(plain, kind, own).await;
+        let mut statements = Vec::from_iter(sets.iter().map(|set| (&set[..], "SELECT @n")));
+        statements.extend((kind == "YEAR").then_some((create, "SELECT id FROM made ORDER BY id")));
+        for statement in statements {
+            let mut answered = 0;
+            for value in &values {
+                let ours = found_by(c, statement, value).await;
+                let theirs = found_by(plain, statement, value).await;
+                answered += usize::from(ours.is_ok());
+                if ours != theirs && !matches!(ours, Err(REFUSED | NO_DATE)) {
+                    let sql = statement.0;
+                    differences.push(format!("{kind}, {sql}, {value:?}: {ours:?} {theirs:?}"));
+                }
+                if statement.0 == create {
+                    run(c, &["DROP TABLE IF EXISTS made"]).await;
+                    run(plain, &["DROP TABLE IF EXISTS made"]).await;
+                }
+            }
+            assert!(answered > 0 || kind == "JSON", "{kind}, {statement:?}");
+        }
+    }
+    assert!(differences.is_empty(), "{differences:#?}");
 }

@@ -4,26 +4,17 @@ use crate::command::malformed::malformed_execute;
 use crate::exec::bound::Bound;
 use crate::exec::{self, Run};
 use crate::session::{Done, Session, Stop};
-use crate::statement;
+use crate::statement::{self, typed_values};
 use errors::PrepareError;
+use router::Refusal;
 use router::traits::is_word;
-use router::{Local, Plan, Refusal};
-use sql::ddl::Ddl;
 use sql::lexer::TokenKind;
 use sql::literal::quoted;
+use sql::parameters::ParameterValue;
 use sql::splice::Splices;
 use sql::{LexMode, Lexed};
 use wire::column::column_type;
 use wire::value::ParamValue;
-
-/// True for SET and CREATE TABLE, whose `?` may stand for values.
-pub(in crate::command) fn takes_values(plan: &Plan) -> bool {
-    match plan {
-        Plan::Local(local) => matches!(**local, Local::Set(_)),
-        Plan::Ddl(ddl) => matches!(ddl.ddl, Ddl::CreateTable(_)),
-        _ => false,
-    }
-}
 
 /// Places of values in the text of such a statement.
 pub(in crate::command) fn places(lexed: &Lexed) -> usize {
@@ -37,32 +28,47 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &Bound<'_>) -> Don
     let mut splices = Splices::default();
     let tokens = &run.lexed.tokens;
     let places = (1..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param);
-    for (n, at) in places.enumerate() {
-        let literal = literal(bound, n, mode)?;
+    let values = (0..bound.params.len()).map(|n| value(bound, n));
+    let mut values = values.collect::<Result<Vec<_>, _>>()?;
+    let refusal = |place| PrepareError::ParameterOfQuery { place };
+    Box::pin(typed_values::fit(s, (run.text, &mut values), run, refusal)).await?;
+    for (at, value) in places.zip(values) {
         let counts = [&b"LIMIT"[..], b"OFFSET"].map(|w| is_word(run.text, tokens[at - 1], w));
-        // Drivers that send every value as a text do so for a number of rows too.
-        let value = match &literal[..] {
-            [b'\'', digits @ .., b'\''] if counts.contains(&true) && is_number(digits) => digits,
-            literal => literal,
+        let literal = match value {
+            // Drivers that send every value as a text do so for a number of rows too.
+            ParameterValue::Text(digits) if counts.contains(&true) && is_number(&digits) => digits,
+            value => literal(value, mode),
         };
-        splices.replace(tokens[at].range(), [b" ", value, b" "].concat());
+        splices.replace(tokens[at].range(), [b" ", &literal[..], b" "].concat());
     }
     let text = splices.apply(run.text);
     let mut lexed = Lexed::default();
     let flavor = s.worker.flavor.get();
     lexed.read(&text, mode, flavor).map_err(Refusal::syntax)?;
-    let plan = exec::plan(&s.worker, &s.client, run.catalog, &text, &mut lexed);
+    // Types may have been asked for: tables can have moved meanwhile.
+    let catalog = s.worker.catalog();
+    let plan = exec::plan(&s.worker, &s.client, &catalog, &text, &mut lexed);
     let with_values = Run {
         text: &text,
         lexed: &lexed,
         bound: None,
         plan: &plan,
+        catalog: &catalog,
         ..run
     };
     Box::pin(statement::run(s, with_values)).await
 }
 
-fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> {
+fn literal(value: ParameterValue, mode: LexMode) -> Vec<u8> {
+    match value {
+        ParameterValue::Literal(written) => written,
+        ParameterValue::Unsigned(digits) => digits.into(),
+        ParameterValue::Text(text) => quoted(&text, mode),
+        ParameterValue::Bytes(bytes) => hex(&bytes),
+    }
+}
+
+fn value(bound: &Bound<'_>, n: usize) -> Result<ParameterValue, Stop> {
     let missing = || {
         let detail = "a value is missing".to_string();
         Stop::from(PrepareError::WrongArguments { detail })
@@ -73,11 +79,11 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
         let long = bound.long.iter().find(|(i, _)| usize::from(*i) == n);
         let (_, bytes) = long.ok_or_else(missing)?;
         return Ok(match param.kind[0] {
-            column_type::TINY_BLOB..=column_type::BLOB => hex(bytes),
-            _ => quoted(bytes, mode),
+            column_type::TINY_BLOB..=column_type::BLOB => ParameterValue::Bytes(bytes.to_vec()),
+            _ => ParameterValue::Text(bytes.to_vec()),
         });
     };
-    Ok(match value {
+    Ok(ParameterValue::Literal(match value {
         ParamValue::Null => b"NULL".to_vec(),
         ParamValue::Int(n) => n.to_string().into(),
         ParamValue::UInt(n) => n.to_string().into(),
@@ -88,8 +94,8 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
             let detail = "a value of type DECIMAL is no number".to_string();
             return Err(PrepareError::WrongArguments { detail }.into());
         }
-        ParamValue::Bytes(text) => quoted(text, mode),
-        ParamValue::Binary(bytes) => hex(bytes),
+        ParamValue::Bytes(text) => return Ok(ParameterValue::Text(text.to_vec())),
+        ParamValue::Binary(bytes) => return Ok(ParameterValue::Bytes(bytes.to_vec())),
         ParamValue::DateTime {
             parts: (y, m, d, h, i, s),
             micros,
@@ -106,7 +112,7 @@ fn literal(bound: &Bound<'_>, n: usize, mode: LexMode) -> Result<Vec<u8>, Stop> 
             let at = param.at.clone().unwrap_or_default();
             time(bound.values.get(at).unwrap_or_default()).into()
         }
-    })
+    }))
 }
 
 /// A DECIMAL is sent as text, which must not become a part of the statement unless it is a number.
@@ -135,9 +141,10 @@ fn time(sent: &[u8]) -> String {
     )
 }
 
+/// Without `_binary`, MySQL would compare it with a number as the number that its bits are.
 fn hex(bytes: &[u8]) -> Vec<u8> {
     let digits = bytes.iter().map(|b| format!("{b:02x}"));
-    format!("x'{}'", digits.collect::<String>()).into()
+    format!("_binary x'{}'", digits.collect::<String>()).into()
 }
 
 #[cfg(test)]
@@ -152,7 +159,7 @@ mod tests {
         };
         assert_eq!(quoted(br"it's \", LexMode::default()), br"'it''s \\'");
         assert_eq!(quoted(br"\", raw), br"'\'");
-        assert_eq!(hex(&[0, 255]), b"x'00ff'");
+        assert_eq!(hex(&[0, 255]), b"_binary x'00ff'");
         assert_eq!(time(&[0]), "TIME'00:00:00'");
         let sent = [12, 1, 1, 0, 0, 0, 2, 3, 4, 5, 0, 0, 0];
         assert_eq!(time(&sent), "TIME'-26:03:04.000005'");

@@ -1,0 +1,105 @@
+//! Values that are about to become literals, on MySQL servers: these say which types their parameters have.
+
+use crate::exec::{Run, columns, moving, plan};
+use crate::plans::CachedPlan;
+use crate::session::{Session, Stop};
+use catalog::Catalog;
+use errors::PrepareError;
+use router::Refusal;
+use router::parameter_types::{self, inner_query};
+use router::traits::is_word;
+use sql::Lexed;
+use sql::cursor::Cursor;
+use sql::parameters::{ParameterValue, check_kinds};
+use std::rc::Rc;
+use std::sync::Arc;
+use wire::column::ResultColumn;
+
+/// Fits the values to the types that the parameters of a text have now. `refusal` makes the error for a value
+/// that no literal stands for.
+pub(crate) async fn fit(
+    s: &mut Session,
+    (text, values): (&[u8], &mut [ParameterValue]),
+    run: Run<'_>,
+    refusal: fn(&'static str) -> PrepareError,
+) -> Result<(), Stop> {
+    if s.worker.flavor.get().mariadb || values.is_empty() {
+        return Ok(());
+    }
+    let lexed = lex(s, text)?;
+    let (_, plan) = when_open(s, text, lexed.clone()).await?;
+    let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
+        return match parameter_types::takes_values(&plan.plan) {
+            true => Ok(()),
+            false => fit_to_text(s, (text, values), run, refusal).await,
+        };
+    };
+    let inner = query.parameters.iter().filter_map(|n| values.get(*n));
+    let mut inner = Vec::from_iter(inner.cloned());
+    fit_to_text(s, (&query.text, &mut inner), run, refusal).await?;
+    for (n, fitted) in query.parameters.into_iter().zip(inner) {
+        if let Some(value) = values.get_mut(n) {
+            *value = fitted;
+        }
+    }
+    Ok(())
+}
+
+async fn fit_to_text(
+    s: &mut Session,
+    (text, values): (&[u8], &mut [ParameterValue]),
+    run: Run<'_>,
+    refusal: fn(&'static str) -> PrepareError,
+) -> Result<(), Stop> {
+    let lexed = lex(s, text)?;
+    let (catalog, plan) = when_open(s, text, lexed.clone()).await?;
+    s.client.authorize(&catalog, &plan.privileges)?;
+    let inner = Run {
+        text,
+        lexed: &lexed,
+        bound: None,
+        plan: &plan,
+        catalog: &catalog,
+        ..run
+    };
+    // Idle connections go back before the session waits for others.
+    s.branches.release_idle();
+    let prepared = columns::of_statement(s, inner).await?;
+    s.branches.release_idle();
+    let Some(prepared) = prepared else {
+        return match lexed.tokens.iter().any(|t| is_word(text, *t, b"SELECT")) {
+            true => Err(refusal("beside a query in a definition, on MySQL servers").into()),
+            false => Ok(()),
+        };
+    };
+    let type_of = |definition: &Vec<u8>| ResultColumn::decode(definition).map(|c| c.kind);
+    let types: Result<Vec<_>, _> = prepared.params.iter().map(type_of).collect();
+    let types = types.map_err(|_| refusal("whose type cannot be read"))?;
+    let start = Cursor::new(text, &lexed.tokens, s.client.settings.mode);
+    let fitted = parameter_types::fit((text, &lexed.tokens), &types, values);
+    Ok(fitted
+        .and_then(|()| check_kinds(start, values))
+        .map_err(refusal)?)
+}
+
+fn lex(s: &Session, text: &[u8]) -> Result<Lexed, Refusal> {
+    Lexed::new(text, s.client.settings.mode, s.worker.flavor.get()).map_err(Refusal::syntax)
+}
+
+/// The plan of a text once rows of its tables are not being switched to other shards.
+pub(super) async fn when_open(
+    s: &mut Session,
+    text: &[u8],
+    mut lexed: Lexed,
+) -> Result<(Arc<Catalog>, Rc<CachedPlan>), Stop> {
+    let catalog = s.worker.catalog();
+    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
+    match &plan.moving {
+        Some(held) if !moving::may_go_on(s, held, &plan.statement)? => {
+            let again = moving::wait_until_open(s, held, (text, &lexed));
+            let again = Box::pin(again).await?;
+            Ok((again.catalog, again.plan))
+        }
+        _ => Ok((catalog, plan)),
+    }
+}
