@@ -74,6 +74,10 @@ async fn mysql_servers_that_want_primary_keys_make_and_change_tables() {
         "ALTER TABLE keyless MODIFY k BIGINT NOT NULL",
     ];
     run(&mut c, &widened).await;
+    // A session that has had temporary tables ends with the connection on which they were.
+    let database: Option<String> = c.query_first("SELECT DATABASE()").await.unwrap();
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    run(&mut c, &[&format!("USE {}", database.unwrap())]).await;
     set("SET GLOBAL show_gipk_in_create_table_and_information_schema = 0").await;
     for _ in 0..300 {
         if c.query_drop("SELECT * FROM u").await.is_err() {
