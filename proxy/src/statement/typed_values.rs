@@ -27,6 +27,8 @@ pub(crate) async fn fit(
         return Ok(());
     }
     let lexed = lex(s, text)?;
+    // Idle connections go back before the session waits for others.
+    s.branches.release_idle();
     let (_, plan) = when_open(s, text, lexed.clone()).await?;
     let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
         return match parameter_types::takes_values(&plan.plan) {
@@ -62,8 +64,6 @@ async fn fit_to_text(
         catalog: &catalog,
         ..run
     };
-    // Idle connections go back before the session waits for others.
-    s.branches.release_idle();
     let prepared = columns::of_statement(s, inner).await?;
     s.branches.release_idle();
     let Some(prepared) = prepared else {
