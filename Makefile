@@ -49,10 +49,21 @@ build:
 quickstart: install-servers build
 	target/release/shardwright quickstart $(ARGS)
 
+# One set of features for all tests: each other set is another build. SHARDWRIGHT_MYSQL, the folder of a MySQL
+# server, adds the tests over such shards.
+FEATURES := --workspace --features "shardwright-meta/sled $(if $(SHARDWRIGHT_MYSQL),mysql-server)"
+
+# Tests wait about half of their time, so more run at once than there are cores.
+THREADS ?= $(shell n=$$(nproc); echo $$((n > 5 ? 8 : n + (n + 1) / 2)))
+# `cargo build` lists the sources of shardctl; without that list the tests would build it once more.
+define test_all
+	cargo build $(FEATURES) --bins --tests
+	cargo test $(FEATURES) -- --test-threads $(THREADS)
+endef
+
 test: install-test-tools
-	cargo test --workspace
-	cargo test -p shardwright-meta --features sled --test it storage
-	@echo "not tested here: shards that are MySQL servers (make test-mysql)"
+	$(test_all)
+	$(if $(SHARDWRIGHT_MYSQL),,@echo "not tested here: shards that are MySQL servers (make test-mysql)")
 
 # Shards that are real MySQL servers, from Debian's unstable packages, beside the system.
 test-mysql: install-test-tools
@@ -70,9 +81,9 @@ compare: install-servers
 
 verify: install-test-tools
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --features mysql-server,benchmark-queries -- -D warnings
+	cargo clippy --workspace --all-targets --features shardwright-meta/sled,mysql-server,benchmark-queries -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
-	cargo test --workspace
+	$(test_all)
 
 fix:
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged

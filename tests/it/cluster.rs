@@ -1,6 +1,6 @@
 //! Servers for the tests: one quickstart of two shards for all, and one plain server to compare with.
 
-use crate::folder::Folder;
+use crate::folder::{Folder, of_this_run};
 use crate::ports::{free_block, free_port};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
@@ -8,6 +8,9 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
+
+/// What a quickstart keeps the machine's time zones in.
+const TIME_ZONES: &str = "time_zones.sql";
 
 /// A running quickstart. It ends with the test process, whose end closes its standard input.
 pub struct Cluster {
@@ -37,7 +40,11 @@ impl Cluster {
     #[allow(clippy::zombie_processes)] // waited for in stop(), or ended with the test process
     fn start_in(dir: Folder, shards: u16, more: &[&str]) -> Cluster {
         let (port, admin) = (free_port(), free_port());
+        // The first quickstart of a run makes them, for all that follow.
+        let zones = of_this_run().join(TIME_ZONES);
+        let _ = std::fs::hard_link(&zones, dir.join(TIME_ZONES));
         let mut child = Command::new(crate::binaries::SHARDWRIGHT)
+            .envs(servers_are_copies())
             .args(["quickstart", "--until-stdin-closes", "--no-demo"])
             .args([
                 "--shards",
@@ -65,6 +72,7 @@ impl Cluster {
         for line in out.lines() {
             let line = line.unwrap();
             if line == "ready" {
+                let _ = std::fs::hard_link(dir.join(TIME_ZONES), zones);
                 let text = std::fs::read_to_string(dir.join("shards/s1/port")).unwrap();
                 let shard_port = text.trim().parse().unwrap();
                 let child = std::sync::Mutex::new(child);
@@ -117,6 +125,14 @@ impl Cluster {
         child.into_inner().unwrap().wait().unwrap();
         dir
     }
+}
+
+/// The environment in which `mariadb-install-db` makes a server once in a run, and copies it after that.
+fn servers_are_copies() -> [(&'static str, String); 2] {
+    let ours = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/once");
+    let path = format!("{ours}:{}", std::env::var("PATH").unwrap());
+    let made = of_this_run().join("new-servers").display().to_string();
+    [("PATH", path), ("SHARDWRIGHT_NEW_SERVERS", made)]
 }
 
 /// The cluster that most tests share.

@@ -30,16 +30,29 @@ start() {
   local root data=$2 port=$3
   root=$(cd "$1" && pwd)/root
   local run=("$root/usr/lib64/ld-linux-x86-64.so.2" --library-path "$root/usr/lib/x86_64-linux-gnu"
-    "$root/usr/sbin/mysqld" --no-defaults --user=root "--basedir=$root/usr" "--datadir=$data"
+    "$root/usr/sbin/mysqld" --no-defaults --user=root "--basedir=$root/usr" --innodb-redo-log-capacity=16M
     "--lc-messages-dir=$root/usr/share/mysql" "--plugin-dir=$root/usr/lib/mysql/plugin"
     "--character-sets-dir=$root/usr/share/mysql/charsets" --secure-file-priv= "--tmpdir=$data.tmp")
   mkdir -p "$data.tmp"
   # This one cannot be changed later.
-  local option
-  for option in "${@:4}"; do [[ $option != --lower-case-table-names=* ]] || run+=("$option"); done
-  [ -d "$data/mysql" ] || "${run[@]}" --initialize-insecure >"$data.init.log" 2>&1
-  setsid "${run[@]}" "--port=$port" --bind-address=127.0.0.1 "--socket=$data.sock" "--pid-file=$data.pid" \
-    --mysqlx=OFF --innodb-redo-log-capacity=16M --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &
+  local option new=$root/../new-server
+  for option in "${@:4}"; do
+    [[ $option != --lower-case-table-names=* ]] || { run+=("$option"); new+=$option; }
+  done
+  # Making a server takes many seconds: it is done once, and copied.
+  [ -d "$data/mysql" ] || (
+    flock 9
+    if [ ! -d "$new" ]; then
+      rm -rf "$new.part"
+      "${run[@]}" "--datadir=$new.part" --initialize-insecure >"$data.init.log" 2>&1 || { cat "$data.init.log" >&2; exit 1; }
+      # Each server has its own UUID.
+      rm "$new.part/auto.cnf"
+      mv "$new.part" "$new"
+    fi
+    cp -a "$new" "$data"
+  ) 9>"$new.lock"
+  setsid "${run[@]}" "--datadir=$data" "--port=$port" --bind-address=127.0.0.1 "--socket=$data.sock" "--pid-file=$data.pid" \
+    --mysqlx=OFF --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &
   for _ in $(seq 600); do [ -s "$data.pid" ] && break; sleep 0.1; done
   cat "$data.pid"
 }
