@@ -81,7 +81,7 @@ compare: install-servers
 
 verify: install-test-tools
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --features shardwright-meta/sled,mysql-server,benchmark-queries -- -D warnings
+	cargo clippy --workspace --all-targets --features mysql-server,benchmark-queries -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(test_all)
 

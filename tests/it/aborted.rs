@@ -16,20 +16,41 @@ use crate::configured::servers_of;
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::sync::OnceLock;
+use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The modes in which transactions are atomic.
 pub const MODES: [&str; 2] = ["xa", "compensating"];
 
-/// Apart from the shared one, whose tests expect neither triggers of the proxies nor blocked branches.
-fn cluster() -> &'static Cluster {
-    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
-    CLUSTER.get_or_init(|| Cluster::start("aborted", 2, &[]))
+/// A cluster that ends with the thread of its test.
+struct Own(Option<Cluster>);
+
+impl Deref for Own {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        self.0.as_ref().unwrap()
+    }
+}
+
+impl Drop for Own {
+    fn drop(&mut self) {
+        self.0.take().unwrap().stop();
+    }
+}
+
+/// The test's own: to find the triggers of one relation a server reads all that it has, also those that other
+/// tests would have left.
+fn cluster() -> Arc<Own> {
+    thread_local! {
+        static OWN: Arc<Own> = Arc::new(Own(Some(Cluster::start("aborted", 2, &[]))));
+    }
+    OWN.with(Arc::clone)
 }
 
 async fn two_sessions(mode: &str) -> [Conn; 2] {
-    two_sessions_at(cluster(), mode).await
+    two_sessions_at(&cluster(), mode).await
 }
 
 /// Two sessions of a new database, whose table `t` has row 1 on the first shard and row 2 on the second.
@@ -56,7 +77,7 @@ pub async fn two_sessions_at(cluster: &Cluster, mode: &str) -> [Conn; 2] {
 /// A connection to a shard, past the proxy, in the database of a session.
 async fn behind(c: &mut Conn, shard: usize) -> Conn {
     let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
-    let mut behind = connect(servers_of(cluster(), 2)[shard].port).await;
+    let mut behind = connect(servers_of(&cluster(), 2)[shard].port).await;
     run(&mut behind, &[&format!("USE {db}")]).await;
     behind
 }

@@ -95,7 +95,7 @@ async fn without_the_guard_updates_are_lost() {
 async fn counters_come_to(is_wanted: impl Fn(u64, u64) -> bool) {
     let until = Instant::now() + Duration::from_secs(20);
     loop {
-        let counters = crate::shardctl::json(cluster(), &["proxy", "counters"]);
+        let counters = crate::shardctl::json(&cluster(), &["proxy", "counters"]);
         let number = |name: &str| counters["proxies"][0][name].as_u64().unwrap();
         if is_wanted(number("blocked"), number("prepared_oldest_ms")) {
             return;

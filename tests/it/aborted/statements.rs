@@ -118,7 +118,7 @@ async fn triggers_that_assign_columns_do_not_change_what_is_put_back() {
     let db: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
     let name = catalog::TableName::new(db, "g");
     let mut definitions = Vec::new();
-    for server in crate::configured::servers_of(super::cluster(), 2) {
+    for server in crate::configured::servers_of(&super::cluster(), 2) {
         let account = crate::undo::twins::Account {
             port: server.port,
             user: "root",

@@ -269,7 +269,7 @@ async fn triggers(
     let sql = format!(
         "SELECT TRIGGER_NAME, ACTION_TIMING = 'BEFORE' OR LOCATE('{KILL}', ACTION_STATEMENT) > 0 \
          AND (EVENT_MANIPULATION <> 'UPDATE' OR LOCATE('{AS_STORED}', ACTION_STATEMENT) > 0) \
-         FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = {} \
+         FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({})",
         quote_string(&table.database, false),
         quote_string(&table.table, false),
