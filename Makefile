@@ -1,7 +1,7 @@
 # The only entry: make quickstart, make test, make verify, make fix, make bench.
 
 SHELL := /bin/bash
-.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build test test-mysql compare verify fix bench fuzz sim chaos
+.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build build-tests test test-mysql compare verify fix bench fuzz sim chaos
 
 help:
 	@echo "make quickstart   private MariaDB shards, the proxy and a demo database on this machine"
@@ -55,14 +55,13 @@ FEATURES := --workspace --features "shardwright-meta/sled $(if $(SHARDWRIGHT_MYS
 
 # Tests wait about half of their time, so more run at once than there are cores.
 THREADS ?= $(shell n=$$(nproc); echo $$((n > 5 ? 8 : n + (n + 1) / 2)))
-# `cargo build` lists the sources of shardctl; without that list the tests would build it once more.
-define test_all
-	cargo build $(FEATURES) --bins --tests
-	cargo test $(FEATURES) -- --test-threads $(THREADS)
-endef
 
-test: install-test-tools
-	$(test_all)
+# `cargo build` lists the sources of shardctl; without that list the tests would build it once more.
+build-tests: install-test-tools
+	cargo build $(FEATURES) --bins --tests
+
+test: build-tests
+	cargo test $(FEATURES) -- --test-threads $(THREADS)
 	$(if $(SHARDWRIGHT_MYSQL),,@echo "not tested here: shards that are MySQL servers (make test-mysql)")
 
 # Shards that are real MySQL servers, from Debian's unstable packages, beside the system.
@@ -83,7 +82,7 @@ verify: install-test-tools
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --features mysql-server,benchmark-queries -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
-	$(test_all)
+	$(MAKE) test
 
 fix:
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
