@@ -49,7 +49,7 @@ start() {
       rm "$new.part/auto.cnf"
       mv "$new.part" "$new"
     fi
-    cp -a "$new" "$data"
+    cp -aT "$new" "$data"
   ) 9>"$new.lock"
   setsid "${run[@]}" "--datadir=$data" "--port=$port" --bind-address=127.0.0.1 "--socket=$data.sock" "--pid-file=$data.pid" \
     --mysqlx=OFF --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &
