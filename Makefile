@@ -60,8 +60,11 @@ THREADS ?= $(shell n=$$(nproc); echo $$((n > 5 ? 8 : n + (n + 1) / 2)))
 build-tests: install-test-tools
 	cargo build $(FEATURES) --bins --tests
 
+# Redistributions must catch up with writers, which a crowded machine may not let them: a core each, and a disk
+# that slows the writers down.
 test: build-tests
-	cargo test $(FEATURES) -- --test-threads $(THREADS)
+	cargo test $(FEATURES) -- --test-threads $(THREADS) --skip reshard::
+	SHARDWRIGHT_TEST_DIR="$${SHARDWRIGHT_TEST_DIR:-$${CARGO_TARGET_DIR:-target}/tmp}" cargo test $(FEATURES) -- reshard::
 	$(if $(SHARDWRIGHT_MYSQL),,@echo "not tested here: shards that are MySQL servers (make test-mysql)")
 
 # Shards that are real MySQL servers, from Debian's unstable packages, beside the system.
