@@ -1,5 +1,5 @@
-//! Folders of the tests: in memory where there is room, since servers that wait for a disk make a run take
-//! several times as long. No test loses by it: what a killed process has written stays in both places.
+//! Folders of the tests: in memory where there is room, since DDL on a disk takes several times as long.
+//! No test loses by it: what a killed process has written stays in both places.
 
 use std::fs::Permissions;
 use std::ops::Deref;
@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 const MEMORY: &str = "/dev/shm";
-/// What has to be free there; a run takes less than half of it.
+/// What has to be free there.
 const ROOM_MIB: u64 = 8_000;
 /// In the folder of a run, says that a test failed: the folder then stays until the next run.
 const FAILED: &str = "failed";
@@ -23,7 +23,7 @@ for _ in $(seq 120); do
 done
 [ -e "$RUN/$FAILED" ] || rm -rf "$RUN""#;
 
-/// A folder for one test. It is removed when dropped, unless the test failed: then it tells why.
+/// A folder for one test. It is removed when dropped, unless the test failed: then it shows why.
 pub struct Folder(PathBuf);
 
 impl Folder {
