@@ -64,7 +64,7 @@ fn bench(c: &mut Criterion) {
                 text,
                 tokens,
                 mode,
-                utf8: true,
+                strings: router::args::Strings::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
             };

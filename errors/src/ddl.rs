@@ -87,7 +87,7 @@ area! {
     /// Ids that do not fit would be cut, on different shards to the same value.
     IdsMayBeCut { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{column} of {table} is unique over the shards, and no shard sees the values of the others; change \
-         it without IGNORE, and with STRICT_TRANS_TABLES in sql_mode";
+         it to a type with less room only without IGNORE, and with STRICT_TRANS_TABLES in sql_mode";
 
     /// Grants have a meaning for it.
     DatabaseName { why: String } = ER_WRONG_DB_NAME, Mistake, No:

@@ -50,6 +50,11 @@ area! {
         "the AUTO_INCREMENT column {column} of {table} has a value that is not read before it runs; \
          give a whole number, NULL, DEFAULT or nothing";
 
+    /// A statement with subqueries or computed keys runs on a copy of its table first, where DEFAULT is NULL.
+    DefaultId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "DEFAULT for {column} of {table} among computed values is not supported under \
+         NO_AUTO_VALUE_ON_ZERO; give NULL for a new id, or 0";
+
     /// No shard knows which ids the others have: they are unique because all come from one sequence. Rows
     /// that are restored had ids from it before. ON DUPLICATE KEY UPDATE, IGNORE and REPLACE with plain
     /// values may give the id of a row that is there with the same sharding key.

@@ -1,14 +1,19 @@
 //! Where a routing value comes from, and how it is read for one execution.
 
 mod param;
+mod strings;
 pub mod text_keys;
 
+use self::strings::has_four_bytes;
 use self::text_keys::TextKeys;
 use catalog::temporal::DateTime;
+use catalog::text::Repertoire;
 use catalog::{KeyType, KeyValue, Unroutable, Use};
 use sql::LexMode;
 use sql::lexer::{Token, TokenKind};
 use sql::literal::unescape;
+
+pub use strings::Strings;
 
 /// Place of a value in a statement; the same for all texts with one digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -58,8 +63,8 @@ pub struct Args<'a> {
     pub tokens: &'a [Token],
     /// How its strings are read.
     pub mode: LexMode,
-    /// Strings are UTF-8.
-    pub utf8: bool,
+    /// In which character set they come.
+    pub strings: Strings,
     /// Parameters, for prepared statements.
     pub params: &'a [ParamRef<'a>],
     /// Texts whose places servers have said.
@@ -68,6 +73,11 @@ pub struct Args<'a> {
 
 const NO_PARAM: Unroutable = Unroutable("the parameter was not sent");
 const NOT_WEIGHED: Unroutable = Unroutable("no server has said how its collation weighs it");
+const NOT_ASKED: Unroutable = Unroutable("no server has said whether its column has its letters");
+const NOT_IN_CONNECTION: Unroutable =
+    Unroutable("the connection's character set, utf8mb3, has no letters of four bytes");
+const NOT_IN_COLUMN: Unroutable =
+    Unroutable("its column's character set has no letters of four bytes");
 const NO_NUMBER: Unroutable = Unroutable("it is no decimal number");
 
 impl Args<'_> {
@@ -86,6 +96,18 @@ impl Args<'_> {
         }
     }
 
+    /// A string of the client.
+    fn string(&self, text: &[u8], kind: &KeyType, usage: Use) -> Result<KeyValue, Unroutable> {
+        if !matches!(kind, KeyType::Text { .. }) {
+            return kind.from_text(text, self.strings.keeps_bytes(text), usage);
+        }
+        let utf8 = self.strings.keeps_text(text);
+        match utf8 || self.strings == Strings::Other {
+            true => self.text(text, utf8, kind, usage),
+            false => Err(NOT_IN_CONNECTION),
+        }
+    }
+
     /// A text, beyond ASCII by the weights that servers give it.
     fn text(
         &self,
@@ -101,7 +123,24 @@ impl Args<'_> {
                 let known = self.text_keys.find(collation, text).ok_or(NOT_WEIGHED)?;
                 kind.from_weighed(text, &known.map_err(Unroutable)?, usage)
             }
+            KeyType::Text { collation, .. } if usage == Use::Store && !text.is_ascii() => {
+                let value = kind.from_text(text, utf8, usage)?;
+                self.check_letters(text, collation).map(|()| value)
+            }
             _ => kind.from_text(text, utf8, usage),
+        }
+    }
+
+    /// For letters that a column lacks it may store `?`, and that key belongs elsewhere.
+    fn check_letters(&self, text: &[u8], collation: &str) -> Result<(), Unroutable> {
+        match Repertoire::of(collation) {
+            _ if self.strings == Strings::Stored => Ok(()),
+            Repertoire::BasicPlane if has_four_bytes(text) => Err(NOT_IN_COLUMN),
+            Repertoire::BasicPlane | Repertoire::Unicode => Ok(()),
+            Repertoire::Other => {
+                let known = self.text_keys.find(collation, text).ok_or(NOT_ASKED)?;
+                known.map(drop).map_err(Unroutable)
+            }
         }
     }
 
@@ -116,10 +155,10 @@ impl Args<'_> {
             }
             ParamRef::Bytes(b) => match kind {
                 // The server may convert it from the client's character set to the connection's.
-                KeyType::Bytes { .. } | KeyType::Binary { .. } if self.utf8 || b.is_ascii() => {
+                KeyType::Bytes { .. } | KeyType::Binary { .. } if self.strings.keeps_bytes(b) => {
                     kind.from_hex(b.to_vec(), usage)
                 }
-                _ => self.text(b, self.utf8, kind, usage),
+                _ => self.string(b, kind, usage),
             },
             ParamRef::Binary(b) => match kind {
                 KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(b.to_vec(), usage),
@@ -161,7 +200,7 @@ impl Args<'_> {
             }
             TokenKind::Str => {
                 let bytes = unescape(raw, self.mode).ok_or(lost)?;
-                self.text(&bytes, self.utf8, kind, usage)
+                self.string(&bytes, kind, usage)
             }
             TokenKind::Hex => kind.from_hex(hex(raw).ok_or(lost)?, usage),
             _ => Err(Unroutable(

@@ -1,7 +1,7 @@
 //! Where a row belongs, by the values of its sharding key.
 
 use crate::args::text_keys::TextKeys;
-use crate::args::{Args, ParamRef, Source};
+use crate::args::{Args, ParamRef, Source, Strings};
 use catalog::{KeyValue, Sharding, Unroutable, Use};
 use smallvec::SmallVec;
 use sql::LexMode;
@@ -30,7 +30,7 @@ pub fn key_of<'r>(
             text: &[],
             tokens: &[],
             mode: LexMode::default(),
-            utf8: true,
+            strings: Strings::Stored,
             params: &[value(column)],
             text_keys,
         };

@@ -97,7 +97,7 @@ fn from_the_text_to_the_shard_without_an_allocation() {
                 text,
                 tokens: &lexed.tokens,
                 mode,
-                utf8: true,
+                strings: router::args::Strings::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
             };

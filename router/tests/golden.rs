@@ -221,7 +221,7 @@ fn show(catalog: &Catalog, sql: &str) -> String {
         text: sql.as_bytes(),
         tokens: &l.tokens,
         mode,
-        utf8: true,
+        strings: router::args::Strings::Utf8mb4,
         params: &params,
         text_keys: &Default::default(),
     };

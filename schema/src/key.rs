@@ -137,6 +137,19 @@ pub fn redefined(key: &KeyColumn, old: &ShownColumn, new: &ShownColumn) -> Optio
     (is_filled_alike && (new.nullable || !old.nullable)).then_some(kind)
 }
 
+/// True if an integer column has room for all values that it could have before.
+pub fn keeps_integers(old: &ShownColumn, new: &ShownColumn) -> bool {
+    let bounds = |shown: &ShownColumn| {
+        let column = Column {
+            data_type: shown.data_type.clone(),
+            ..Column::default()
+        };
+        TypeParts::of(&column).integer_bounds()
+    };
+    let both = bounds(old).zip(bounds(new));
+    both.is_some_and(|(old, new)| new.0 <= old.0 && old.1 <= new.1)
+}
+
 /// A sharding with those types of its key that have become wider in a table.
 pub fn widened(mut sharding: Sharding, table: &TableDefinition) -> Sharding {
     for key in &mut sharding.key {

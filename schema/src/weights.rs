@@ -23,7 +23,8 @@ pub fn charset_of(collation: &str) -> Option<&str> {
     })
 }
 
-/// Asks a server for the canonical forms of texts, one for each.
+/// Asks a server for the canonical forms of texts, one for each. Under a collation that does not fold they
+/// are empty, and say only that its character set has the letters.
 pub async fn canonical(
     conn: &mut ServerConn,
     collation: &str,
@@ -38,12 +39,14 @@ pub async fn canonical(
     let answer = conn.run(&question(charset, collation, texts)).await?;
     let rows = answer.text_rows().map_err(|e| conn.broken(e))?;
     let mut columns = rows.first().into_iter().flatten().map(|c| from_hex(c));
-    let Some(weights) = columns.next().flatten().and_then(Weights::new) else {
-        return Ok(unknown());
-    };
+    let weights = columns.next().flatten().and_then(Weights::new);
     let canonical = columns.map(|weighed| {
-        let canonical = weights.canonical(&weighed.ok_or(NOT_THERE)?, rule.pad_space)?;
-        Ok(canonical.into())
+        let weighed = weighed.ok_or(NOT_THERE)?;
+        if !rule.fold_ascii {
+            return Ok(Box::default());
+        }
+        let weights = weights.as_ref().ok_or(ODD)?;
+        Ok(weights.canonical(&weighed, rule.pad_space)?.into())
     });
     let canonical: Vec<WeighedText> = canonical.collect();
     Ok(match canonical.len() == texts.len() {

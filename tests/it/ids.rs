@@ -419,3 +419,56 @@ async fn default_is_the_id_zero_where_zero_is_a_value() {
         c.query_drop("DROP TABLE t").await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn default_gets_no_id_among_computed_values_where_zero_is_a_value() {
+    let (mut c, _db) = database().await;
+    let sql = "SET sql_mode = NO_AUTO_VALUE_ON_ZERO; CREATE TABLE o (n INT) SHARD BY HASH (n); \
+               CREATE TABLE t (u INT, id INT AUTO_INCREMENT PRIMARY KEY) SHARD BY HASH (id)";
+    c.query_drop(sql).await.unwrap();
+    for sql in [
+        "INSERT INTO t VALUES ((SELECT COUNT(*) FROM o), DEFAULT)",
+        "INSERT INTO t (ID, u) VALUES (7, 1), (DEFAULT, (SELECT COUNT(*) FROM o))",
+        "INSERT INTO t SET id = DEFAULT, u = (SELECT COUNT(*) FROM o)",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
+    }
+    let sql = "INSERT INTO t VALUES (DEFAULT, 0), ((SELECT COUNT(*) FROM o), NULL)";
+    c.query_drop(sql).await.unwrap();
+    let ids: Vec<u32> = c.query("SELECT id FROM t ORDER BY id").await.unwrap();
+    assert_eq!(ids, [0, 1]);
+}
+
+#[tokio::test]
+async fn rows_that_are_not_ignored_return_in_the_order_of_the_statement() {
+    let (mut c, _db) = database().await;
+    let sql = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL UNIQUE) SHARD BY HASH (u); \
+               INSERT INTO t (u) VALUES (1), (2), (3), (4), (5)";
+    c.query_drop(sql).await.unwrap();
+    let insert = |from: u32| {
+        let rows = (0..20).map(|n| format!("({}), ({})", n % 5 + 1, from + n));
+        let rows = Vec::from_iter(rows).join(", ");
+        format!("INSERT IGNORE INTO t (u) VALUES {rows} RETURNING u")
+    };
+    let as_text: Vec<u32> = c.query(insert(100)).await.unwrap();
+    assert_eq!(as_text, Vec::from_iter(100..120));
+    let prepared: Vec<u32> = c.exec(insert(200), ()).await.unwrap();
+    assert_eq!(prepared, Vec::from_iter(200..220));
+}
+
+#[tokio::test]
+async fn ids_may_get_a_type_without_strict_mode_that_cuts_none() {
+    let (mut c, _db) = database().await;
+    let sql = "SET sql_mode = ''; CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT) \
+               AUTO_INCREMENT = 200 SHARD BY HASH (u); INSERT INTO t (u) VALUES (1), (2), (3)";
+    c.query_drop(sql).await.unwrap();
+    let modify = |kind: &str| format!("ALTER TABLE t MODIFY id {kind} AUTO_INCREMENT NOT NULL");
+    for kind in ["TINYINT", "INT UNSIGNED", "FLOAT"] {
+        assert_eq!(error_of(&mut c, &modify(kind)).await.0, 1235, "{kind}");
+    }
+    for kind in ["INTEGER", "BIGINT"] {
+        c.query_drop(modify(kind)).await.expect(kind);
+    }
+    let ids: Vec<u32> = c.query("SELECT id FROM t ORDER BY id").await.unwrap();
+    assert_eq!(ids, [200, 201, 202]);
+}

@@ -485,24 +485,3 @@ async fn bounds_of_two_types_find_what_one_server_finds() {
         .unwrap();
     assert_eq!(c.affected_rows(), 2);
 }
-
-#[tokio::test]
-async fn a_key_that_a_server_makes_question_marks_of_is_not_placed() {
-    let (mut c, _db) = crate::cluster::database().await;
-    for kind in ["VARBINARY(9)", "VARCHAR(9) COLLATE utf8mb4_bin"] {
-        let create = format!("CREATE TABLE t (k {kind} PRIMARY KEY) SHARD BY HASH (k)");
-        c.query_drop(create).await.unwrap();
-        let converting = "SET character_set_client = utf8mb3, character_set_connection = utf8mb4";
-        c.query_drop(converting).await.unwrap();
-        c.query_drop("INSERT INTO t VALUES ('é')").await.unwrap();
-        let as_text = c.query_drop("INSERT INTO t VALUES ('😀')").await;
-        let prepared = c.exec_drop("INSERT INTO t VALUES (?)", ("😀",)).await;
-        for done in [as_text, prepared] {
-            let is_refused = matches!(&done, Err(mysql_async::Error::Server(e)) if e.code == 1235);
-            assert!(is_refused, "{kind}: {done:?}");
-        }
-        c.query_drop("SET NAMES utf8mb4; DROP TABLE t")
-            .await
-            .unwrap();
-    }
-}

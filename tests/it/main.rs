@@ -43,6 +43,7 @@ mod interrupted;
 mod isolation;
 mod job_queue;
 mod joining;
+mod key_letters;
 mod key_moves;
 mod key_values;
 mod killed_copies;

@@ -54,7 +54,8 @@ fuzz_target!(|data: &[u8]| {
         let ctx = PlanContext { in_own: false, catalog, database, mode, flavor };
         let planned = Planned::of(ctx, text, &lexed);
         let text_keys = Default::default();
-        let args = Args { text, tokens: &lexed.tokens, mode, utf8: true, params: &[], text_keys: &text_keys };
+        let strings = router::args::Strings::Utf8mb4;
+        let args = Args { text, tokens: &lexed.tokens, mode, strings, params: &[], text_keys: &text_keys };
         // Routing is part of it.
         let _ = explain(&planned, &RouteContext { catalog, args, session: SessionFacts::default() });
     });

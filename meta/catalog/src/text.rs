@@ -98,6 +98,28 @@ impl TextRule {
     }
 }
 
+/// The letters that a column's character set has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Repertoire {
+    /// All; a `_bin` collation sorts them as UTF-8 does.
+    Unicode,
+    /// The same, but for letters of four bytes.
+    BasicPlane,
+    /// A server knows which beyond ASCII, and in which order.
+    Other,
+}
+
+impl Repertoire {
+    /// Of the character set of a collation.
+    pub fn of(collation: &str) -> Self {
+        match collation.split('_').next() {
+            Some("utf8mb4" | "utf32") => Repertoire::Unicode,
+            Some("utf8" | "utf8mb3" | "ucs2") => Repertoire::BasicPlane,
+            _ => Repertoire::Other,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

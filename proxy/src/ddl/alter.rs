@@ -37,7 +37,8 @@ impl Change<'_> {
                 }
                 AlterAction::Ids { column, .. } => {
                     self.check_numbered(&entry, column).await?;
-                    self.check_ids_are_kept(&entry, column, run).await?;
+                    self.check_ids_are_kept(&entry, column, actions, run)
+                        .await?;
                 }
                 AlterAction::ExchangePartition(Some(other)) => {
                     let (_, other) = self.table(other)?;

@@ -153,7 +153,7 @@ pub(super) async fn run_temporary(
 
 /// The statement in parts, and the token at which its query begins.
 pub(super) fn parts_of(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(Parts, usize)> {
-    let plain = s.client.settings.utf8 || run.text.is_ascii();
+    let plain = s.client.settings.is_utf8() || run.text.is_ascii();
     let possible = t.foreign_keys.is_empty() && plain;
     if !possible || run.bound.is_some() {
         return None;

@@ -48,12 +48,9 @@ impl Change<'_> {
                     let Some(key) = sharding.key_index(column).map(|n| &sharding.key[n]) else {
                         continue;
                     };
-                    // The session's own locks would be waited for.
-                    let shard = sharding.shards().first().filter(|_| !self.is_under_locks());
-                    let shard = *shard.ok_or_else(|| refusal(key))?;
-                    let asked = self.redefined(shard, (table, key), *tokens, run);
-                    let (old, new) =
-                        unless_ended(&self.worker, self.io, &self.client.info, asked).await??;
+                    let may_count = matches!(key.kind, KeyType::Integer { .. });
+                    let asked = self.redefined((table, &key.name, may_count), *tokens, run);
+                    let (old, new) = asked.await?.ok_or_else(|| refusal(key))?;
                     let kind =
                         schema::key::redefined(key, &old, &new).ok_or_else(|| refusal(key))?;
                     if kind != key.kind {
@@ -70,11 +67,29 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// A column as it is, and as the action with these tokens would make it.
-    async fn redefined(
+    /// A column as it is, and as the action with these tokens would make it, which may be AUTO_INCREMENT if
+    /// the flag says so. `None` where no server can be asked.
+    pub(super) async fn redefined(
+        &self,
+        column: (&Table, &str, bool),
+        tokens: TokenRange,
+        run: Run<'_>,
+    ) -> Result<Option<(ShownColumn, ShownColumn)>, Stop> {
+        let shards = column.0.sharding().map_or(&[][..], |s| s.shards());
+        // The session's own locks would be waited for.
+        let Some(&shard) = shards.first().filter(|_| !self.is_under_locks()) else {
+            return Ok(None);
+        };
+        let asked = self.redefined_on(shard, column, tokens, run);
+        Ok(Some(
+            unless_ended(&self.worker, self.io, &self.client.info, asked).await??,
+        ))
+    }
+
+    async fn redefined_on(
         &self,
         shard: ShardId,
-        (table, key): (&Table, &KeyColumn),
+        column: (&Table, &str, bool),
         tokens: TokenRange,
         run: Run<'_>,
     ) -> Result<(ShownColumn, ShownColumn), ShardError> {
@@ -86,16 +101,11 @@ impl Change<'_> {
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
         let action = excerpt(run.text, &run.lexed.tokens, tokens);
-        let may_count = matches!(key.kind, KeyType::Integer { .. });
         let session = (
             &self.client.settings.plain,
             self.client.database.on_servers(),
         );
-        conn.redefined_column(
-            (table, &key.name, may_count),
-            &String::from_utf8_lossy(&action),
-            session,
-        )
-        .await
+        conn.redefined_column(column, &String::from_utf8_lossy(&action), session)
+            .await
     }
 }

@@ -152,6 +152,6 @@ impl Change<'_> {
         let (_, before) = before.iter().find(|(s, _)| *s == shard)?;
         let now = self.definition_on(shard, name).await?;
         let clauses = reverse(before, &now, self.worker.flavor.get())?;
-        (self.client.settings.utf8 || clauses.is_ascii()).then_some(clauses)
+        (self.client.settings.is_utf8() || clauses.is_ascii()).then_some(clauses)
     }
 }

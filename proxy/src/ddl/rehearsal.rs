@@ -83,6 +83,7 @@ impl Change<'_> {
         &self,
         table: &Table,
         column: &str,
+        actions: &[AlterAction],
         run: Run<'_>,
     ) -> Result<(), Stop> {
         let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
@@ -97,6 +98,16 @@ impl Change<'_> {
             }
         };
         if mode.contains("STRICT_") && !has_word(run, "IGNORE") {
+            return Ok(());
+        }
+        let mut redefining = actions.iter().filter_map(|a| match a {
+            AlterAction::Redefined { column: c, tokens } if c.is_name(column) => Some(*tokens),
+            _ => None,
+        });
+        if let (Some(tokens), None) = (redefining.next(), redefining.next())
+            && let Some((old, new)) = self.redefined((table, column, true), tokens, run).await?
+            && schema::key::keeps_integers(&old, &new)
+        {
             return Ok(());
         }
         let (table, column) = (table.name.to_string(), column.to_string());

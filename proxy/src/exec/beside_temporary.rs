@@ -76,7 +76,7 @@ fn takes_values(s: &Session, plan: &TemporaryPlan, run: Run<'_>) -> bool {
             .bound
             .is_none_or(|b| b.refs.is_empty() && plan.gives_no_rows)
         && settings.select_limit.is_none()
-        && (settings.utf8 || run.text.is_ascii())
+        && (settings.is_utf8() || run.text.is_ascii())
 }
 
 async fn is_there(

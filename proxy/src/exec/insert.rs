@@ -73,6 +73,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
                     places,
                     with_ids: route.returns_ids,
                     generated: &generated,
+                    ids: &ids.rows,
                 };
                 return returning::run(s, write, returning, run).await;
             }

@@ -6,6 +6,7 @@ use crate::session::outcome::Path;
 use crate::session::{Done, Outcome, Session};
 use catalog::ShardId;
 use errors::AvailabilityError;
+use router::plan::insert::RowId;
 use shard::conn::ServerAnswer;
 use std::collections::HashSet;
 use wire::Malformed;
@@ -23,6 +24,8 @@ pub(super) struct Returning<'a> {
     pub with_ids: bool,
     /// The ids that were generated, in the order of their rows.
     pub generated: &'a [u64],
+    /// Which rows have these, and the ids of the others.
+    pub ids: &'a [RowId],
 }
 
 /// The rows for the client.
@@ -77,8 +80,18 @@ pub(super) async fn run(
 }
 
 impl Returning<'_> {
+    fn id_of_each_place(&self) -> Vec<Option<u64>> {
+        let mut generated = self.generated.iter().copied();
+        let id = |row: &RowId| match row {
+            RowId::Generated => generated.next(),
+            other => other.given(),
+        };
+        self.ids.iter().map(id).collect()
+    }
+
     fn rows(&self, answers: &[ServerAnswer], format: RowFormat) -> Result<Returned, Malformed> {
         let (mut columns, mut rows, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
+        let of_place = self.id_of_each_place();
         for (answer, places) in answers.iter().zip(&self.places) {
             let (of_part, raw) = answer.raw_rows()?;
             let shape = RowShape {
@@ -87,14 +100,28 @@ impl Returning<'_> {
             };
             let visible = of_part.len().checked_sub(usize::from(self.with_ids));
             let visible = visible.ok_or(Malformed("rows of RETURNING have no columns"))?;
-            // Under IGNORE there may be fewer rows than places, and nobody knows which.
-            for (row, place) in raw.into_iter().zip(places) {
+            // Under IGNORE there may be fewer rows than places; only their ids say which.
+            let (mut places, mut skipped) = (places.iter(), places.len().saturating_sub(raw.len()));
+            for row in raw {
                 let mut cut = Vec::with_capacity(row.len());
                 shape.put_first(row, visible, &mut cut)?;
-                if self.with_ids {
-                    ids.extend(shape.cell(row, visible)?.and_then(|c| number(c, format)));
-                }
-                rows.push((*place, cut));
+                let id = match self.with_ids {
+                    true => shape.cell(row, visible)?.and_then(|c| number(c, format)),
+                    false => None,
+                };
+                ids.extend(id);
+                let is_its = |place: &usize| id.is_some() && of_place.get(*place) == Some(&id);
+                let passed = places
+                    .clone()
+                    .take(skipped + 1)
+                    .position(is_its)
+                    .unwrap_or(0);
+                skipped -= passed;
+                let place = places.nth(passed);
+                rows.push((
+                    *place.ok_or(Malformed("RETURNING has more rows than were sent"))?,
+                    cut,
+                ));
             }
             columns = of_part;
             columns.truncate(visible);

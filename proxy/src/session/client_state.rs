@@ -156,15 +156,11 @@ impl ClientState {
         tokens: &'c [sql::Token],
         params: &'c [ParamRef<'c>],
     ) -> Args<'c> {
-        let is_wide = |bytes: &[u8]| bytes.iter().any(|byte| *byte >= 0xf0);
-        let has_wide = |p: &ParamRef<'_>| matches!(p, ParamRef::Bytes(bytes) if is_wide(bytes));
-        let is_changed =
-            self.settings.from_utf8mb3 && (is_wide(text) || params.iter().any(has_wide));
         Args {
             text,
             tokens,
             mode: self.settings.mode,
-            utf8: self.settings.utf8 && !is_changed,
+            strings: self.settings.strings,
             params,
             text_keys,
         }

@@ -2,6 +2,7 @@
 
 use crate::worker::Worker;
 use errors::SettingError;
+use router::args::Strings;
 use shard::Settings;
 use sql::{BeyondAscii, LexMode};
 use std::rc::Rc;
@@ -19,10 +20,8 @@ pub(crate) struct SessionSettings {
     pub mode: LexMode,
     /// NO_AUTO_VALUE_ON_ZERO.
     pub zero_is_value: bool,
-    /// Strings are UTF-8.
-    pub utf8: bool,
-    /// Strings are converted from utf8mb3, which makes `?` of each byte of a letter of four.
-    pub from_utf8mb3: bool,
+    /// In which character set strings come.
+    pub strings: Strings,
     /// autocommit=1.
     pub autocommit: bool,
     /// sql_select_limit, if the session has set it.
@@ -42,8 +41,7 @@ impl SessionSettings {
             plain: worker.fresh.clone(),
             mode,
             zero_is_value,
-            utf8: true,
-            from_utf8mb3: false,
+            strings: Strings::Utf8mb4,
             autocommit: true,
             select_limit: None,
             wait_timeout: None,
@@ -51,11 +49,20 @@ impl SessionSettings {
         }
     }
 
+    /// True if strings are UTF-8, be it without letters of four bytes.
+    pub(crate) fn is_utf8(&self) -> bool {
+        self.strings != Strings::Other
+    }
+
     /// Takes new settings and what follows from them.
     pub(crate) fn put(&mut self, worker: &Worker, settings: Settings) {
-        self.utf8 = settings.client_charset().starts_with("utf8") && settings.keeps_strings();
-        self.from_utf8mb3 = matches!(settings.client_charset(), "utf8" | "utf8mb3")
-            && settings.connection_charset() == "utf8mb4";
+        self.strings = match (settings.client_charset(), settings.connection_charset()) {
+            _ if !settings.keeps_strings() => Strings::Other,
+            ("utf8mb4", _) => Strings::Utf8mb4,
+            ("utf8" | "utf8mb3", "utf8mb4") => Strings::FromUtf8mb3,
+            ("utf8" | "utf8mb3", _) => Strings::Utf8mb3,
+            _ => Strings::Other,
+        };
         if let Some(mode) = settings.get("sql_mode") {
             self.mode = LexMode::from_sql_mode(mode.trim_matches('\''));
             self.zero_is_value = mode.to_ascii_uppercase().contains("NO_AUTO_VALUE_ON_ZERO");

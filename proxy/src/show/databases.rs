@@ -20,7 +20,7 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> Done {
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = 2;
     let condition = condition::of(c, "Database")?;
-    if c.is_word("LIKE") && s.client.settings.utf8 {
+    if c.is_word("LIKE") && s.client.settings.is_utf8() {
         return like(s, shard, visible, run).await;
     }
     let text = listing::databases(visible, mode.no_backslash_escapes, &condition);

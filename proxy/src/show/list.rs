@@ -14,7 +14,9 @@ use wire::resultset::ResultSet;
 /// Lists by name, as a server does; what the home does not list is taken from where it lives.
 pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
     let has_params = run.bound.is_some_and(|b| !b.refs.is_empty());
-    if list.sizes_of.is_some() && list.others.is_empty() && (has_params || !s.client.settings.utf8)
+    if list.sizes_of.is_some()
+        && list.others.is_empty()
+        && (has_params || !s.client.settings.is_utf8())
     {
         // Rows are put together as UTF-8 text; one shard's estimates serve a dump better than a refusal.
         return leased::run(s, list.home, None, run).await;

@@ -1,7 +1,7 @@
 //! Which rows of a table are worth copying: conditions of the statement, put in front of its table alone.
 
 use crate::analyze::restriction::{ComparedKind, Restriction};
-use crate::args::{Args, ParamRef, Source};
+use crate::args::{Args, ParamRef, Source, Strings};
 use catalog::temporal::DateTime;
 use sql::ident::quote_name;
 use sql::splice::excerpt;
@@ -29,18 +29,18 @@ impl FilterText {
     pub(super) fn of(r: &Restriction, args: &Args<'_>) -> Option<Self> {
         let out = Self::with_names(r.tokens, &r.columns, args);
         // It is sent as UTF-8, whatever the client speaks.
-        (is_usable(r, args) && (args.utf8 || out.text.is_ascii())).then_some(out)
+        (is_usable(r, args) && args.strings.keeps_text(&out.text)).then_some(out)
     }
 
     /// The same, if a shard can compute it under the session's settings.
     pub(super) fn in_session(r: &Restriction, args: &Args<'_>) -> Option<Self> {
         let out = Self::with_names(r.tokens, &r.columns, args);
-        let is_ascii = |n: &u16| match args.params.get(usize::from(*n)) {
-            Some(ParamRef::Bytes(text)) => text.is_ascii(),
-            Some(ParamRef::Opaque) | None => false,
+        let is_kept = |n: &u16| match args.params.get(usize::from(*n)) {
+            Some(ParamRef::Bytes(text)) => args.strings.keeps_text(text),
+            Some(ParamRef::Opaque) | None => args.strings != Strings::Other,
             Some(_) => true,
         };
-        let is_same = args.utf8 || out.text.is_ascii() && out.params.iter().all(is_ascii);
+        let is_same = args.strings.keeps_text(&out.text) && out.params.iter().all(is_kept);
         (r.is_of_row && is_same).then_some(out)
     }
 
@@ -67,7 +67,7 @@ impl FilterText {
         if let Source::Param(n) = source {
             out.params.push(n);
         }
-        (fits(source, kind, args) && (args.utf8 || out.text.is_ascii())).then_some(out)
+        (fits(source, kind, args) && args.strings.keeps_text(&out.text)).then_some(out)
     }
 
     /// Conditions with an operator between them; `None` if there are none.
@@ -132,7 +132,7 @@ fn fits(source: Source, kind: ComparedKind, args: &Args<'_>) -> bool {
         Source::Param(n) => match (args.params.get(usize::from(n)), kind) {
             (Some(ParamRef::Null), _) => true,
             (Some(ParamRef::Int(_) | ParamRef::Double(_)), ComparedKind::Number) => true,
-            (Some(ParamRef::Bytes(b)), ComparedKind::Text) => args.utf8 || b.is_ascii(),
+            (Some(ParamRef::Bytes(b)), ComparedKind::Text) => args.strings.keeps_text(b),
             (Some(ParamRef::Bytes(b)), ComparedKind::Moment) => is_moment(b),
             (Some(ParamRef::DateTime(Some(_))), ComparedKind::Moment) => true,
             _ => false,

@@ -211,6 +211,25 @@ fn sharded(read: Read<'_>, table: &Arc<Table>, insert: &Insert) -> Result<Insert
     })
 }
 
+/// True if a row says DEFAULT for the AUTO_INCREMENT column.
+pub(super) fn has_default_id(insert: &Insert, table: &Table) -> bool {
+    let definition = &table.definition;
+    let is_id = |name: &String| definition.column(name).is_some_and(|c| c.auto_increment);
+    let at = match insert.columns.as_deref() {
+        None | Some([]) => definition.visible().position(|c| c.auto_increment),
+        Some(names) => names.iter().position(is_id),
+    };
+    let has = |values: &[Value]| {
+        let value = at.and_then(|at| values.get(at));
+        value.is_some_and(|v| v.kind == ValueKind::Default)
+    };
+    match &insert.source {
+        Rows::Values(rows) => rows.iter().any(|row| has(&row.values)),
+        Rows::Set(values) => has(values),
+        Rows::Select(_) => false,
+    }
+}
+
 /// True if a row without a value for the column gets one, be it NULL.
 fn has_default(table: &Table, column: &str) -> bool {
     let column = table.definition.column(column);

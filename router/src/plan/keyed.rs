@@ -4,7 +4,8 @@ use super::forward::{Keyed, Shards};
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstanceId;
 use crate::args::{Args, Source};
-use catalog::{KeyValue, ShardId, Use};
+use catalog::text::Repertoire;
+use catalog::{KeyType, KeyValue, ShardId, Use};
 use smallvec::SmallVec;
 use std::sync::Arc;
 
@@ -65,7 +66,7 @@ impl Keyed {
             let mut is_known = true;
             let mut value = |s: Option<Source>| {
                 let value = args.key_value(s?, kind, Use::Compare);
-                is_known &= value.is_ok();
+                is_known &= value.as_ref().is_ok_and(|v| sorts_as_on_servers(v, kind));
                 value.ok()
             };
             let (low, high) = (value(low), value(high));
@@ -129,5 +130,18 @@ impl Keyed {
             out.truncate(before);
         }
         is_known.then_some(())
+    }
+}
+
+/// Keys of a `_bin` column are UTF-8 here; a server sorts the bytes of the column's own character set.
+fn sorts_as_on_servers(value: &KeyValue, kind: &KeyType) -> bool {
+    match (value, kind) {
+        (
+            KeyValue::Bytes(text),
+            KeyType::Text {
+                rule, collation, ..
+            },
+        ) if !rule.fold_ascii => text.is_ascii() || Repertoire::of(collation) != Repertoire::Other,
+        _ => true,
     }
 }

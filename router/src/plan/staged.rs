@@ -87,6 +87,8 @@ pub struct Added {
     pub returning: Option<TokenRange>,
     /// Parameters of the statement in front of these.
     pub params_before: u16,
+    /// A row says DEFAULT for its AUTO_INCREMENT value.
+    pub has_default_id: bool,
 }
 
 impl Staged {
@@ -359,6 +361,7 @@ impl Read<'_> {
                 of_query,
                 returning: insert.returning.then_some(tail),
                 params_before: insert.params_in_rows,
+                has_default_id: super::insert::has_default_id(insert, table),
             }),
             returning: false,
             ignores: false,
@@ -423,6 +426,7 @@ impl Read<'_> {
                 of_query: Vec::new(),
                 returning: None,
                 params_before: 0,
+                has_default_id: false,
             }),
             returning: false,
             ignores: false,

@@ -15,7 +15,7 @@ pub(super) async fn lock(
     read: &FirstRowsRead,
     run: Run<'_>,
 ) -> Result<Option<Vec<(ShardId, String)>>, Stop> {
-    let is_readable = read.text.is_ascii() || run.route_context(s).args.utf8;
+    let is_readable = s.client.settings.strings.keeps_text(&read.text);
     if !is_readable || !s.branches.in_transaction() || s.branches.locked().next().is_some() {
         return Ok(None);
     }

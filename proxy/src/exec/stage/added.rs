@@ -43,7 +43,7 @@ pub(super) async fn write(
     (added, run): (&Added, Run<'_>),
     reported: &mut Reported,
 ) -> Result<(), Stop> {
-    let mut ids = ids(s, scratch, one).await?;
+    let mut ids = ids(s, scratch, one, added).await?;
     let given = ids.as_ref().and_then(|ids| ids.given.clone());
     let drawn = given.as_ref().map_or(&[][..], |ids| ids.as_slice());
     let tail = tail(added, run);
@@ -250,7 +250,12 @@ impl Ids {
 }
 
 /// Draws ids for the rows that have none.
-async fn ids(s: &mut Session, scratch: &mut Scratch, one: &Changing) -> Result<Option<Ids>, Stop> {
+async fn ids(
+    s: &mut Session,
+    scratch: &mut Scratch,
+    one: &Changing,
+    added: &Added,
+) -> Result<Option<Ids>, Stop> {
     let Some(name) = &one.target.auto_increment else {
         return Ok(None);
     };
@@ -258,6 +263,10 @@ async fn ids(s: &mut Session, scratch: &mut Scratch, one: &Changing) -> Result<O
         return Ok(None);
     };
     let zero_is_value = s.client.settings.zero_is_value;
+    if zero_is_value && added.has_default_id {
+        let (column, table) = (name.to_string(), one.table.name.to_string());
+        return Err(InsertError::DefaultId { column, table }.into());
+    }
     let mut given = None;
     // The counter of a single table is its server's.
     let is_single = matches!(one.table.placement, Placement::Single(_));

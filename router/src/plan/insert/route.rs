@@ -3,10 +3,11 @@
 use super::existing::given_id;
 use super::{ExistingRows, InsertPlan, Part, PartSql};
 use crate::Refusal;
-use crate::args::{Args, ParamRef, Source};
+use crate::args::{Args, ParamRef, Source, Strings};
 use crate::plan::RouteContext;
 use crate::plan::forward::check_write;
 use catalog::SameName;
+use catalog::text::Repertoire;
 use catalog::{KeyColumn, KeyType, KeyValue, ShardId, Use};
 use errors::InsertError;
 use smallvec::SmallVec;
@@ -192,11 +193,13 @@ impl InsertPlan {
 
     /// Looks at the keys of all rows, so that texts whose places are not known yet are noted.
     pub fn note_text_keys(&self, args: &Args<'_>) {
-        let is_weighed =
-            |k: &KeyColumn| matches!(&k.kind, KeyType::Text { rule, .. } if rule.fold_ascii);
+        let is_asked = |k: &KeyColumn| {
+            matches!(&k.kind, KeyType::Text { rule, collation, .. }
+                if rule.fold_ascii || Repertoire::of(collation) == Repertoire::Other)
+        };
         let key = self.table.sharding().map_or(&[][..], |s| &s.key);
         for (k, at) in self.key.iter().enumerate() {
-            if key.get(k).is_some_and(is_weighed) {
+            if key.get(k).is_some_and(is_asked) {
                 (0..self.row_count()).for_each(|row| drop(self.key_value(row, k, *at, None, args)));
             }
         }
@@ -320,7 +323,7 @@ impl InsertPlan {
             text: text.as_bytes(),
             tokens: &lexed.tokens,
             mode: LexMode::default(),
-            utf8: true,
+            strings: Strings::Stored,
             params: &[],
             text_keys: of.text_keys,
         };

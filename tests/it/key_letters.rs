@@ -1,0 +1,103 @@
+//! Keys with letters that a character set on their way lacks, or sorts in its own way.
+
+use crate::cluster::database;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+async fn create(c: &mut Conn, kind: &str) {
+    let sql = format!(
+        "SET NAMES utf8mb4, sql_mode = ''; DROP TABLE IF EXISTS t; \
+         CREATE TABLE t (k {kind} PRIMARY KEY, v BLOB) SHARD BY HASH (k)"
+    );
+    c.query_drop(sql).await.unwrap();
+}
+
+async fn assert_refused(c: &mut Conn, key: &str, case: &str) {
+    let sql = format!("INSERT INTO t (k) VALUES ('{key}')");
+    let as_text = c.query_drop(sql).await;
+    let prepared = c.exec_drop("INSERT INTO t (k) VALUES (?)", (key,)).await;
+    for done in [as_text, prepared] {
+        let is_refused = matches!(&done, Err(mysql_async::Error::Server(e)) if e.code == 1235);
+        assert!(is_refused, "{case}: {done:?}");
+    }
+}
+
+/// Each row is where its stored key is searched for.
+async fn assert_found(c: &mut Conn, rows: usize, case: &str) {
+    c.query_drop("SET NAMES utf8mb4").await.unwrap();
+    let keys: Vec<String> = c.query("SELECT k FROM t").await.unwrap();
+    assert_eq!(keys.len(), rows, "{case}");
+    for key in keys {
+        let sql = format!("SELECT k FROM t WHERE k = '{key}'");
+        assert_eq!(c.query::<String, _>(sql).await.unwrap(), [key], "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_the_connection_makes_question_marks_of_is_not_placed() {
+    let (mut c, _db) = database().await;
+    let converting = "SET character_set_client = utf8mb3, character_set_connection = utf8mb4";
+    for (kind, names) in [
+        ("VARBINARY(9)", converting),
+        ("VARCHAR(9) COLLATE utf8mb4_bin", converting),
+        ("VARCHAR(9) COLLATE utf8mb4_bin", "SET NAMES utf8mb3"),
+        ("VARCHAR(9) COLLATE utf8mb4_general_ci", "SET NAMES utf8"),
+    ] {
+        let case = format!("{kind}, {names}");
+        create(&mut c, kind).await;
+        c.query_drop(names).await.unwrap();
+        // Other columns may have what they like.
+        let sql = "INSERT INTO t VALUES ('é', '😀')";
+        c.query_drop(sql).await.expect(&case);
+        assert_refused(&mut c, "😀", &case).await;
+        assert_found(&mut c, 1, &case).await;
+    }
+    // Bytes that nobody converts stay as they are.
+    create(&mut c, "VARBINARY(9)").await;
+    let sql = "SET NAMES utf8mb3; INSERT INTO t (k) VALUES ('a😀'), ('b😀'), ('c😀')";
+    c.query_drop(sql).await.unwrap();
+    assert_found(&mut c, 3, sql).await;
+}
+
+#[tokio::test]
+async fn a_key_that_its_column_makes_question_marks_of_is_not_placed() {
+    let (mut c, _db) = database().await;
+    for (collation, has, lacks) in [
+        ("utf8mb3_bin", "Ж", "😀"),
+        ("latin1_bin", "€", "Ж"),
+        ("cp1251_bin", "Ж", "é"),
+        ("gbk_bin", "中", "😀"),
+        ("ascii_bin", "?", "é"),
+        ("latin1_swedish_ci", "é", "Ж"),
+    ] {
+        create(&mut c, &format!("VARCHAR(9) COLLATE {collation}")).await;
+        let sql = format!("INSERT INTO t (k) VALUES ('a{has}'), ('b{has}'), ('c{has}')");
+        c.query_drop(sql).await.expect(collation);
+        assert_refused(&mut c, lacks, collation).await;
+        assert_found(&mut c, 3, collation).await;
+        // Its tables are not copied.
+        if collation == "gbk_bin" {
+            continue;
+        }
+        // Here a server stores the key first, and the row goes where that belongs.
+        for sql in [
+            format!("INSERT INTO t (k) SELECT 'd{lacks}'"),
+            format!("UPDATE t SET k = 'e{lacks}' WHERE k = 'a{has}'"),
+        ] {
+            c.query_drop(&sql).await.expect(&sql);
+        }
+        assert_found(&mut c, 4, collation).await;
+    }
+}
+
+#[tokio::test]
+async fn a_range_of_keys_is_in_the_order_of_their_own_character_set() {
+    let (mut c, _db) = database().await;
+    let sql = "SET NAMES utf8mb4; CREATE TABLE t (k VARCHAR(9) COLLATE latin1_bin) SHARD BY RANGE (k) \
+               (PARTITION a VALUES LESS THAN ('h') ON s1, PARTITION b VALUES LESS THAN (MAXVALUE) ON s2); \
+               INSERT INTO t VALUES ('a'), ('z'), ('€'), ('à'), ('ü')";
+    c.query_drop(sql).await.unwrap();
+    // The euro is 0x80 in latin1, and behind all of these in Unicode.
+    let sql = "SELECT k FROM t WHERE k BETWEEN '€' AND 'é' ORDER BY k";
+    assert_eq!(c.query::<String, _>(sql).await.unwrap(), ["€", "à"]);
+}
