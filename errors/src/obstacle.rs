@@ -116,7 +116,7 @@ obstacles! {
     /// What is equal to the server must be equal to the proxy.
     Collation { column: String, collation: String }:
         "{column} has the collation {collation}, whose equality Shardwright does not know exactly; use a \
-         _bin, _general_ci or _unicode_ci collation for it";
+         _bin, _general_ci or _unicode_ci collation of utf8mb4 for it";
 
     /// Floating-point numbers and the like are not equal to what they are written as.
     NotExact { column: String, data_type: String }:

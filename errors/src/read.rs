@@ -156,8 +156,8 @@ area! {
     /// Relevance counts the rows that have a word and those that have not, of one shard only. It also decides
     /// which rows a search in natural language finds.
     Relevance = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "MATCH ... AGAINST over a table with rows on several shards would weigh words by the rows of one \
-         shard; use it IN BOOLEAN MODE, as a condition of WHERE alone";
+        "MATCH ... AGAINST in a statement over several shards would weigh words by the rows of one \
+         shard or copy; use it IN BOOLEAN MODE, as a condition of WHERE alone";
 
     /// Temporary tables live on one connection to one shard. Rows of other shards are copied there, which
     /// is possible outside of transactions, and helps where they are only read.

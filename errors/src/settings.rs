@@ -44,9 +44,10 @@ area! {
         "this statement needs user variables on another shard than the one that knows them: together they \
          are too large to travel, or the server does not list them; keep large values in a table";
 
-    /// ucs2, utf16, utf16le and utf32: a string would have other bytes than those that it is placed by.
+    /// ucs2, utf16, utf16le, utf32, swe7, sjis and filename: a string would have other bytes than those
+    /// that it is placed by.
     WideStrings { name: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "character_set_connection = {name} is not supported, because it changes the bytes of every string, \
+        "character_set_connection = {name} is not supported, because it changes the bytes of strings, \
          sharding keys among them; use utf8mb4";
 
     /// gbk, big5, sjis, cp932 and gb18030: where a statement's quotes are could not be seen.

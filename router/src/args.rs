@@ -78,6 +78,9 @@ const NOT_IN_CONNECTION: Unroutable =
     Unroutable("the connection's character set, utf8mb3, has no letters of four bytes");
 const NOT_IN_COLUMN: Unroutable =
     Unroutable("its column's character set has no letters of four bytes");
+const TAKEN_FOR_CODES: Unroutable = Unroutable(
+    "its column may take several of its bytes for one letter; send it as a text in UTF-8",
+);
 const NO_NUMBER: Unroutable = Unroutable("it is no decimal number");
 
 impl Args<'_> {
@@ -100,6 +103,10 @@ impl Args<'_> {
     fn string(&self, text: &[u8], kind: &KeyType, usage: Use) -> Result<KeyValue, Unroutable> {
         if !matches!(kind, KeyType::Text { .. }) {
             return kind.from_text(text, self.strings.keeps_bytes(text), usage);
+        }
+        // Those of SET NAMES binary are among them.
+        if self.strings == Strings::Other && has_wide_codes(kind) {
+            return Err(TAKEN_FOR_CODES);
         }
         let utf8 = self.strings.keeps_text(text);
         match utf8 || self.strings == Strings::Other {
@@ -163,6 +170,9 @@ impl Args<'_> {
             ParamRef::Binary(b) => match kind {
                 KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(b.to_vec(), usage),
                 KeyType::Uuid if b.len() == 16 => kind.from_hex(b.to_vec(), usage),
+                _ if self.strings != Strings::Stored && has_wide_codes(kind) => {
+                    Err(TAKEN_FOR_CODES)
+                }
                 // It is compared with, and stored as, the bytes of the column's own character set.
                 KeyType::Text { collation, .. } => {
                     self.text(b, collation.starts_with("utf8"), kind, usage)
@@ -253,6 +263,16 @@ impl Args<'_> {
             }
         }
     }
+}
+
+/// True for a text column in which no letter is one byte.
+fn has_wide_codes(kind: &KeyType) -> bool {
+    let is_wide = |name: &str| {
+        ["ucs2", "utf16", "utf32"]
+            .iter()
+            .any(|w| name.starts_with(w))
+    };
+    matches!(kind, KeyType::Text { collation, .. } if is_wide(collation))
 }
 
 /// The bytes of 0xff or x'ff'.

@@ -1,5 +1,6 @@
 //! What a table's definition allows: a sharding key of its columns, unique keys beside it, ids from outside.
 
+use crate::weights::charset_of;
 use catalog::SameName;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
@@ -190,7 +191,9 @@ fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {
         ("uuid", _) => Ok(KeyType::Uuid),
         ("char" | "varchar", Some(chars)) => {
             let collation = c.collation.clone();
-            let Some(mut rule) = TextRule::of_collation(&collation) else {
+            // These lack or move characters of ASCII, or have one code for two letters.
+            let is_odd = matches!(charset_of(&collation), Some("swe7" | "sjis" | "cp932"));
+            let Some(mut rule) = TextRule::of_collation(&collation).filter(|_| !is_odd) else {
                 return Err(RuleObstacle::Collation { column, collation });
             };
             // Whatever the collation says of spaces at the end, CHAR gives none back.

@@ -1,6 +1,6 @@
 //! Keys with letters that a character set on their way lacks, or sorts in its own way.
 
-use crate::cluster::database;
+use crate::cluster::{database, error_of};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -100,4 +100,24 @@ async fn a_range_of_keys_is_in_the_order_of_their_own_character_set() {
     // The euro is 0x80 in latin1, and behind all of these in Unicode.
     let sql = "SELECT k FROM t WHERE k BETWEEN '€' AND 'é' ORDER BY k";
     assert_eq!(c.query::<String, _>(sql).await.unwrap(), ["€", "à"]);
+}
+
+#[tokio::test]
+async fn ascii_is_not_placed_where_it_becomes_something_else() {
+    let (mut c, _db) = database().await;
+    for charset in ["swe7", "sjis", "cp932"] {
+        let sql = format!("CREATE TABLE t (k CHAR(9) COLLATE {charset}_bin) SHARD BY HASH (k)");
+        let (_, message) = error_of(&mut c, &sql).await;
+        assert!(message.contains("does not know exactly"), "{message}");
+    }
+    for charset in ["swe7", "sjis", "filename"] {
+        let sql = format!("SET character_set_connection = {charset}");
+        assert_eq!(error_of(&mut c, &sql).await.0, 1235, "{sql}");
+    }
+    create(&mut c, "VARCHAR(9) COLLATE utf16_bin").await;
+    let sql =
+        "INSERT INTO t (k) VALUES ('ab'), ('é😀'); INSERT INTO t (k) SELECT 'cd'; SET NAMES binary";
+    c.query_drop(sql).await.unwrap();
+    assert_refused(&mut c, "ef", "bytes for utf16").await;
+    assert_found(&mut c, 3, "utf16").await;
 }

@@ -485,3 +485,46 @@ async fn bounds_of_two_types_find_what_one_server_finds() {
         .unwrap();
     assert_eq!(c.affected_rows(), 2);
 }
+
+#[tokio::test]
+async fn a_row_is_not_placed_by_a_value_that_a_server_replaces() {
+    let (mut c, _db) = database().await;
+    let rows = |value: &dyn Fn(u32) -> String| {
+        Vec::from_iter((1..30).map(|n| format!("({}, 1)", value(n)))).join(", ")
+    };
+    for (kind, default) in [("INT", "0"), ("CHAR(2)", "''"), ("BINARY(2)", "x'0000'")] {
+        let create =
+            format!("CREATE TABLE t (k {kind} NOT NULL, v INT) ENGINE = MyISAM SHARD BY HASH (k)");
+        let insert = format!(
+            "INSERT INTO t VALUES {}, (NULL, 2)",
+            rows(&|n| format!("'{n}'"))
+        );
+        let sql = format!("{create}; {insert}");
+        c.query_drop(sql).await.unwrap();
+        let found = c
+            .query::<u8, _>(format!("SELECT v FROM t WHERE k = {default}"))
+            .await;
+        assert_eq!(found.unwrap(), [2], "{kind}");
+        c.query_drop("ALTER TABLE t ENGINE = InnoDB").await.unwrap();
+        assert_eq!(error_of(&mut c, &insert).await.0, 1048, "{kind}");
+        c.query_drop("DROP TABLE t").await.unwrap();
+    }
+    let sql = "CREATE TABLE u (k UUID NOT NULL) SHARD BY HASH (k); \
+               CREATE TABLE s (k VARCHAR(200)) SHARD BY HASH (k)";
+    c.query_drop(sql).await.unwrap();
+    let uuid = |middle: &str| format!("INTO u VALUES ('00000001-0000-{middle}00-000000000000')");
+    for valid in ["7000-01", "8000-00", "8000-81"] {
+        let sql = format!("INSERT IGNORE {}", uuid(valid));
+        c.query_drop(&sql).await.unwrap();
+        assert_eq!(c.get_warnings(), 0, "{sql}");
+    }
+    for sql in [
+        format!("INSERT IGNORE {}", uuid("8000-01")),
+        format!("INSERT IGNORE {}", uuid("F000-80")),
+        format!("INSERT INTO s VALUES (1.{})", "1".repeat(90)),
+    ] {
+        assert_eq!(error_of(&mut c, &sql).await.0, 1235, "{sql}");
+    }
+    let sql = format!("INSERT {}", uuid("8000-01"));
+    assert_eq!(error_of(&mut c, &sql).await.0, 1292);
+}

@@ -59,6 +59,11 @@ pub fn is_for_clients(charset: &str) -> bool {
     !matches!(charset, "ucs2" | "utf16" | "utf16le" | "utf32")
 }
 
+/// True where a text of ASCII keeps its bytes when it is converted to this character set (lower-case name).
+pub fn keeps_ascii(charset: &str) -> bool {
+    is_for_clients(charset) && !matches!(charset, "swe7" | "sjis" | "filename")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

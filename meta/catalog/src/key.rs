@@ -418,6 +418,8 @@ fn is_printed_decimal(t: &str) -> bool {
     let is_zero = digits.bytes().all(|b| matches!(b, b'0' | b'.'));
     are_digits(whole)
         && are_digits(frac)
+        // A server cuts what no DECIMAL has room for.
+        && whole.len() + frac.len() <= 65
         && (whole == "0" || !whole.starts_with('0'))
         && !(is_zero && t.starts_with('-'))
 }

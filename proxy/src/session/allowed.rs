@@ -24,7 +24,7 @@ pub(crate) fn refuse_unsafe(settings: &Settings) -> Result<(), Stop> {
         return Err(SettingError::CharacterSet { name: charset }.into());
     }
     let name = settings.connection_charset().to_ascii_lowercase();
-    if !wire::charset::is_for_clients(&name) {
+    if !wire::charset::keeps_ascii(&name) {
         return Err(SettingError::WideStrings { name }.into());
     }
     let mode = settings.get("sql_mode").unwrap_or_default();

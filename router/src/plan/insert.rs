@@ -5,6 +5,7 @@ mod existing;
 mod gives_id;
 mod nulls;
 mod of_query;
+mod replaced;
 mod route;
 mod row_alias;
 mod sets_id;

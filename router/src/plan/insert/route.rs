@@ -293,11 +293,7 @@ impl InsertPlan {
             }
         };
         let value = args.key_value(source, &column.kind, Use::Store);
-        let why = match value {
-            Ok(KeyValue::Null) if self.may_change_null(args) => {
-                "a NOT NULL column would get another value for it under IGNORE, or in one of several \
-                 rows without STRICT_TRANS_TABLES"
-            }
+        let why = match value.and_then(|value| self.stored(value, column, args)) {
             Ok(value) => return Ok(value),
             Err(why) => why.0,
         };
@@ -328,12 +324,6 @@ impl InsertPlan {
             text_keys: of.text_keys,
         };
         args.key_value(source, &key.kind, Use::Store).ok()
-    }
-
-    /// True if the server may store something else where the statement says NULL. Whether a column is
-    /// NOT NULL the catalog does not know.
-    fn may_change_null(&self, args: &Args<'_>) -> bool {
-        self.insert.ignore || args.mode.lenient && self.row_count() > 1
     }
 
     fn show(&self, row: usize, at: Option<usize>, args: &Args<'_>) -> String {
