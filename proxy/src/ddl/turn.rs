@@ -12,6 +12,7 @@ use crate::session::{Session, Stop};
 use catalog::{Catalog, JobId, Rejected, ShardId, TableName};
 use errors::MetadataError;
 use meta_client::MetaError;
+use router::plan::ddl::filling::is_filling;
 use shard::account::AccountId;
 use shard::{ServerConn, ShardError};
 use std::cell::Cell;
@@ -233,8 +234,14 @@ impl Change<'_> {
 pub(super) async fn check_left(s: &mut Session, job: JobId) -> Result<(), Stop> {
     let mut change = Change::of(s);
     change.note_worker(job, (&[], None)).await;
+    // A statement that was just refused has its lock until the server notices that its connection is gone.
+    let until = Instant::now() + Duration::from_secs(ASKED_S);
+    // Not where cancelling drops a table: its session may have finished it by then.
+    let catalog = change.worker.catalog();
+    let may_wait = catalog.jobs.get(&job).is_some_and(|job| !is_filling(job));
     match change.client.turns.met.take() {
-        Some(Met::Worker { object, .. }) => Err(busy(object)),
+        Some(Met::Worker { object, .. }) if !may_wait => Err(busy(object)),
+        Some(met @ Met::Worker { .. }) => change.wait_for(&met, until).await,
         _ => Ok(()),
     }
 }
