@@ -267,11 +267,7 @@ impl Args<'_> {
 
 /// True for a text column in which no letter is one byte.
 fn has_wide_codes(kind: &KeyType) -> bool {
-    let is_wide = |name: &str| {
-        ["ucs2", "utf16", "utf32"]
-            .iter()
-            .any(|w| name.starts_with(w))
-    };
+    let is_wide = |name: &str| !name.split('_').take(1).all(wire::charset::is_for_clients);
     matches!(kind, KeyType::Text { collation, .. } if is_wide(collation))
 }
 

@@ -52,7 +52,7 @@ async fn a_key_that_the_connection_makes_question_marks_of_is_not_placed() {
         assert_refused(&mut c, "😀", &case).await;
         assert_found(&mut c, 1, &case).await;
     }
-    // Bytes that nobody converts stay as they are.
+    // Without a conversion, a binary key keeps its bytes.
     create(&mut c, "VARBINARY(9)").await;
     let sql = "SET NAMES utf8mb3; INSERT INTO t (k) VALUES ('a😀'), ('b😀'), ('c😀')";
     c.query_drop(sql).await.unwrap();
