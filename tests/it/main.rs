@@ -106,4 +106,5 @@ mod unseen;
 mod users;
 mod values;
 mod views;
+mod wait;
 mod writes;
