@@ -84,6 +84,7 @@ impl ShardConfig {
             password: password.into(),
             account: Default::default(),
             accounts: None,
+            term: Default::default(),
             tls,
             timeouts,
         })

@@ -28,12 +28,10 @@ const PASSWORD_BYTES: usize = 24;
 /// What an account may do, by database.
 type ByDatabase = BTreeMap<String, Rights>;
 
-/// The accounts on one shard, for as long as the incarnation and the shard's address stay.
+/// The accounts on one shard, for as long as the incarnation stays. They replicate, so a new primary has them.
 #[derive(Clone)]
 struct OnShard {
     incarnation: u64,
-    host: Arc<str>,
-    port: u16,
     /// Of the own account.
     password: Arc<str>,
     /// Those of sets of rights.
@@ -92,20 +90,23 @@ impl OwnAccounts {
         self.shards.borrow_mut().remove(shard);
     }
 
-    /// What there is on a shard; nothing yet if the incarnation or the address is new.
+    /// Repeats the grants on a shard's new primary, with the same passwords: a restored backup may lack some.
+    pub(crate) fn verify_again(&self, shard: &str) {
+        if let Some(accounts) = self.shards.borrow_mut().get_mut(shard) {
+            accounts.granted.clear();
+        }
+    }
+
+    /// What there is on a shard; nothing yet if the incarnation is new.
     fn on_shard(&self, manager: &Login) -> Result<OnShard, String> {
         let mut shards = self.shards.borrow_mut();
         let incarnation = self.incarnation.get();
-        let is_here = |s: &&OnShard| {
-            (s.incarnation, &s.host, s.port) == (incarnation, &manager.host, manager.port)
-        };
+        let is_here = |s: &&OnShard| s.incarnation == incarnation;
         if let Some(known) = shards.get(&manager.shard).filter(is_here) {
             return Ok(known.clone());
         }
         let fresh = OnShard {
             incarnation,
-            host: manager.host.clone(),
-            port: manager.port,
             password: random_text()?.into(),
             logins: Arc::default(),
             granted: BTreeMap::new(),
@@ -164,6 +165,7 @@ impl OwnAccounts {
     ) -> Result<(), String> {
         let text = |e: shard::ShardError| e.to_string();
         let mut m = Manager::connect(manager).await.map_err(text)?;
+        m.require_writable().await.map_err(text)?;
         // The name of the lock is in there.
         m.prepare_system().await.map_err(text)?;
         let catalog = meta.watch().borrow().clone();
@@ -182,8 +184,9 @@ impl OwnAccounts {
         for (name, rights) in missing {
             let had = here.granted.get(&name.id);
             if had.is_none() {
-                let password: Arc<str> = match name.id {
-                    AccountId::OWN => here.password.clone(),
+                let password: Arc<str> = match (name.id, here.logins.get(name.id)) {
+                    (AccountId::OWN, _) => here.password.clone(),
+                    (_, Some((_, known))) => known,
                     _ => random_text()?.into(),
                 };
                 m.create(name, &password).await.map_err(text)?;
@@ -195,7 +198,9 @@ impl OwnAccounts {
                     m.grant(name, database, *rights).await.map_err(text)?;
                 }
             }
-            if let Some(now) = self.shards.borrow_mut().get_mut(&manager.shard) {
+            if !manager.term.has_ended()
+                && let Some(now) = self.shards.borrow_mut().get_mut(&manager.shard)
+            {
                 now.granted.insert(name.id, rights);
             }
         }

@@ -20,6 +20,7 @@ mod orders;
 mod owner;
 mod prepare;
 mod probe;
+mod promotion;
 pub mod proxies;
 mod refresh;
 mod reshard;

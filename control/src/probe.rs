@@ -1,6 +1,6 @@
 //! What one server is like: version, settings that matter, clock.
 
-use crate::{Cluster, ShardConfig, machine, owner, prepare};
+use crate::{Cluster, ShardConfig, machine, owner, prepare, promotion};
 use admin_types::report::{Finding, Severity};
 use shard::{ConnClass, Login, ServerConn, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
@@ -104,6 +104,9 @@ pub(crate) async fn probe(
     if let Some(known) = catalog.shard_named(&account.name) {
         let place = owner::inspect_place(&subject, &login, (&catalog, known.id)).await;
         out.extend(place.ok().flatten());
+        if known.primary().address() != (&*login.host, login.port) {
+            out.extend(promotion::inspect(cluster, &subject, &login).await);
+        }
     } else {
         if !as_guest {
             let left = prepare::leftovers(&subject, &login, &catalog).await;

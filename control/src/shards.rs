@@ -7,7 +7,9 @@ use catalog::Catalog;
 use meta::Service;
 use meta_client::MetaService;
 use shard::account::Manager;
-use shard::{HealthTiming, InstanceHealth, ServerKind, ShardDirectory, ShardHandle, Timeouts};
+use shard::{
+    HealthTiming, InstanceHealth, PrimaryTerm, ServerKind, ShardDirectory, ShardHandle, Timeouts,
+};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -43,15 +45,16 @@ fn is_no_shard(catalog: &Catalog, name: &str) -> bool {
     is_gone
 }
 
-/// A handle for a shard at an address.
+/// A handle for a shard's primary.
 fn handle(
     account: &ShardConfig,
-    name: &str,
-    (host, port): (&str, u16),
+    shard: &catalog::Shard,
     timeouts: Timeouts,
     own: &OwnAccounts,
 ) -> Result<ShardHandle, String> {
     let mut strongest = account.strongest(timeouts)?;
+    let (name, (host, port)) = (&*shard.name, shard.primary().address());
+    strongest.term = PrimaryTerm::new(shard.term);
     (strongest.shard, strongest.host, strongest.port) = (name.into(), host.into(), port);
     let (login, manager) = match account.manager_user.is_empty() {
         true => (strongest, None),
@@ -106,8 +109,8 @@ pub async fn open(
         }
         // What the catalog says of a shard's address wins over the file: it may have moved since.
         let known = current.shard_named(&s.name).map(|k| k.primary().address());
-        let (host, port) = match known {
-            Some(at) if at == (&*s.host, s.port) => (s.host.clone(), s.port),
+        let catalog = match known {
+            Some(at) if at == (&*s.host, s.port) => current,
             Some((host, port)) if !just_started => {
                 tracing::warn!(
                     shard = s.name,
@@ -116,7 +119,7 @@ pub async fn open(
                     "the cluster knows this shard at another address than the configuration; \
                      shardctl shard add changes it"
                 );
-                (host.to_string(), port)
+                current
             }
             _ => {
                 let (name, host, port) = (s.name.clone(), s.host.clone(), s.port);
@@ -125,13 +128,15 @@ pub async fn open(
                     let login = s.strongest(timing.timeouts)?;
                     prepare::fill(&login, &current, &shards).await?;
                 }
-                meta.propose(put, None).await.map_err(|e| e.to_string())?;
-                (s.host.clone(), s.port)
+                meta.propose(put, None).await.map_err(|e| e.to_string())?
             }
         };
-        let handle = handle(s, &s.name, (&host, port), timing.timeouts, own)?;
+        let mut all = catalog.shards.values().chain(catalog.joining.values());
+        let Some(shard) = all.find(|known| known.name == s.name) else {
+            continue;
+        };
+        let handle = handle(s, shard, timing.timeouts, own)?;
         if let Some(manager) = &handle.manager {
-            let catalog = meta.watch().borrow().clone();
             owner::refuse_foreign(manager, &catalog).await?;
         }
         prepare_account(&handle, own, service).await;
@@ -242,6 +247,7 @@ impl Follow {
         let mut news = self.cluster.meta.watch();
         loop {
             let catalog = news.borrow_and_update().clone();
+            self.end_past_terms(&catalog);
             for s in catalog.shards.values().chain(catalog.joining.values()) {
                 self.take_over(s).await;
             }
@@ -265,6 +271,17 @@ impl Follow {
                     Ok(Err(_)) => return,
                     Err(_) => {}
                 }
+            }
+        }
+    }
+
+    /// Cuts off former primaries, before anything waits for a new one.
+    fn end_past_terms(&self, catalog: &Catalog) {
+        let handles = self.cluster.shards.all();
+        for shard in catalog.shards.values().chain(catalog.joining.values()) {
+            if let Some(handle) = handles.get(&shard.name).filter(|h| !h.is_current(shard)) {
+                handle.end_term();
+                self.own.verify_again(&shard.name);
             }
         }
     }
@@ -315,8 +332,7 @@ impl Follow {
     async fn take_over(&self, s: &catalog::Shard) {
         let known = self.cluster.shards.all();
         let at = s.primary().address();
-        let same = |h: &ShardHandle| (&*h.login.host, h.login.port) == at;
-        if known.get(&s.name).is_some_and(same) {
+        if known.get(&s.name).is_some_and(|h| h.is_current(s)) {
             return;
         }
         let Some(account) = self.account(&s.name) else {
@@ -326,7 +342,7 @@ impl Follow {
             );
             return;
         };
-        match handle(account, &s.name, at, self.timing.timeouts, &self.own) {
+        match handle(account, s, self.timing.timeouts, &self.own) {
             Ok(handle) => {
                 if let Some(manager) = &handle.manager
                     && let Err(error) =

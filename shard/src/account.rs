@@ -50,6 +50,11 @@ impl Manager {
         })
     }
 
+    /// See [`ServerConn::require_writable`].
+    pub async fn require_writable(&mut self) -> Result<(), ShardError> {
+        self.conn.require_writable().await
+    }
+
     /// Names are CHAR in the server's tables: under PAD_CHAR_TO_FULL_LENGTH they come with spaces behind.
     async fn column(&mut self, sql: &str) -> Result<Vec<String>, ShardError> {
         let answer = self.conn.run(sql).await?;

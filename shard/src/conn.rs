@@ -18,6 +18,7 @@ use crate::net::NetStream;
 use crate::prepared::PreparedStatements;
 use crate::scratch::with_scratch;
 use crate::settings::Settings;
+use crate::term::PrimaryTerm;
 use crate::threads::OpenThread;
 use crate::timeouts::Timeouts;
 use crate::tracked;
@@ -100,6 +101,8 @@ pub struct ServerConn {
     /// What was left over came behind answers of prefixes: nobody has seen it.
     carry_is_news: bool,
     timeouts: Timeouts,
+    /// Nothing is sent or awaited once this term has ended.
+    pub term: PrimaryTerm,
     /// What the checks of its instance say, if somebody checks it.
     health: Option<Arc<InstanceHealth>>,
     /// Times what the session asks for that has the connection.
@@ -123,6 +126,7 @@ impl ServerConn {
         let shard = login.shard.clone();
         let mut conn = Self::of(shard, l, class, fresh, prepared_max);
         conn.timeouts = login.timeouts;
+        conn.term = login.term.clone();
         conn.has_roles = login.accounts.is_some();
         let (host, port, version) = (&login.host, login.port, conn.version.clone());
         if conn.names_all_changes && tracked::list_of(host, port, &version).is_none() {
@@ -163,6 +167,7 @@ impl ServerConn {
             // An option of the connection, which a login leaves as it is.
             multi_statements: self.multi_statements,
             timeouts: self.timeouts,
+            term: self.term,
             has_roles: self.has_roles,
             ..Self::of(self.shard, l, class, fresh, prepared_max)
         })
@@ -211,6 +216,7 @@ impl ServerConn {
             idle_since: Instant::now(),
             carry_is_news: false,
             timeouts: Timeouts::default(),
+            term: PrimaryTerm::default(),
             health: None,
             is_guest: false,
             calls: None,
@@ -238,10 +244,11 @@ impl ServerConn {
             && matches!(self.stream.peek(), Some(crate::net::Peek::Closed))
     }
 
-    /// True if the server closed it while it was idle, or sent something nobody asked for.
+    /// True if the server closed it while it was idle, sent something unasked, or is no longer the primary.
     pub fn is_stale(&self) -> bool {
         let mut cx = Context::from_waker(std::task::Waker::noop());
         !self.carry.is_empty()
+            || self.term.has_ended()
             || self.stream.poll_news(&mut cx).is_ready() && self.stream.peek().is_some()
     }
 
@@ -254,6 +261,9 @@ impl ServerConn {
     /// Sends what is queued.
     pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ShardError>> {
         while self.out_at < self.out.len() {
+            if self.term.has_ended() {
+                return Poll::Ready(Err(self.given_up(waiting::GivenUp::replaced())));
+            }
             match self.stream.poll_write(cx, &self.out[self.out_at..]) {
                 Poll::Ready(Ok(n)) if n > 0 => self.out_at += n,
                 Poll::Ready(_) => return Poll::Ready(Err(self.lost())),

@@ -24,6 +24,18 @@ impl ShardHandle {
     pub fn strongest(&self) -> &Login {
         self.manager.as_ref().unwrap_or(&self.login)
     }
+
+    /// True if the handle leads to the primary that the catalog names.
+    pub fn is_current(&self, shard: &catalog::Shard) -> bool {
+        let login = &self.login;
+        (&*login.host, login.port) == shard.primary().address() && login.term.number() == shard.term
+    }
+
+    /// Ends the term: all connections made through this handle fail, and so does whatever waits for them.
+    pub fn end_term(&self) {
+        self.login.term.end();
+        self.health.replaced();
+    }
 }
 
 /// Shards by name, as they were at one moment.
@@ -95,8 +107,7 @@ impl ShardDirectory {
     /// in the meantime.
     pub fn renew(&self, name: &str, handle: ShardHandle) {
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
-        let at = |h: &ShardHandle| (h.login.host.clone(), h.login.port);
-        if shards.get(name).map(at) == Some(at(&handle)) {
+        if shards.contains_key(name) && !handle.login.term.has_ended() {
             Arc::make_mut(&mut shards).insert(name.to_string(), handle);
             self.version.fetch_add(1, Ordering::Release);
         }

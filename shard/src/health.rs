@@ -9,6 +9,7 @@ use crate::defaults::ServerDefaults;
 use crate::error::ShardError;
 use crate::kind::ServerKind;
 use crate::login::Login;
+use crate::term::REPLACED;
 use sql::Flavor;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -71,6 +72,8 @@ pub struct Detail {
     pub defaults: Arc<ServerDefaults>,
     /// Replicas follow its binary log, or did at an earlier check.
     pub has_replicas: bool,
+    /// The GTIDs that the server had logged; empty if it logs none.
+    pub gtids: String,
     /// Why the last check failed; empty if it did not.
     pub error: String,
     /// When the first of the checks began that have failed since.
@@ -148,6 +151,9 @@ impl InstanceHealth {
             Ok(result) => result.map_err(|e| e.to_string()),
             Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
         };
+        if login.term.has_ended() {
+            return;
+        }
         match result {
             Ok(found) => {
                 // Without the login.
@@ -165,6 +171,13 @@ impl InstanceHealth {
                 self.failed(login, error, started, down_after);
             }
         }
+    }
+
+    /// The server is no longer the primary, and counts as down for good.
+    pub(crate) fn replaced(&self) {
+        self.lock().error = REPLACED.to_string();
+        self.down.store(true, Ordering::Relaxed);
+        self.answers.send_replace(Answers::Down);
     }
 
     fn answered(&self, login: &Login, found: Detail) {
@@ -218,7 +231,7 @@ pub async fn keep_checking(
     let (mut conn, mut pause) = (None, timing.interval);
     loop {
         tokio::time::sleep(pause).await;
-        let Some(health) = health.upgrade() else {
+        let Some(health) = health.upgrade().filter(|_| !login.term.has_ended()) else {
             return;
         };
         let before = health.answers();
@@ -248,6 +261,7 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
         version,
         defaults,
         has_replicas: has_replicas(conn).await?,
+        gtids: conn.logged_gtids().await?,
         greeting: conn.version.to_string(),
         ..Detail::default()
     })
@@ -277,6 +291,7 @@ mod tests {
             password: "".into(),
             account: Default::default(),
             accounts: None,
+            term: Default::default(),
             tls: None,
             timeouts: Timeouts::default(),
         }

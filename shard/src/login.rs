@@ -4,6 +4,7 @@ use crate::account::{AccountId, AccountsOnShard};
 use crate::conn::ConnClass;
 use crate::error::ShardError;
 use crate::net::NetStream;
+use crate::term::{PrimaryTerm, REPLACED};
 use crate::threads::OpenThread;
 use crate::timeouts::Timeouts;
 use crate::tracked;
@@ -63,6 +64,8 @@ pub struct Login {
     pub tls: Option<Arc<rustls::ClientConfig>>,
     /// How long to wait for it.
     pub timeouts: Timeouts,
+    /// The login and its connections work until this term ends.
+    pub term: PrimaryTerm,
 }
 
 impl std::fmt::Debug for Login {
@@ -167,6 +170,9 @@ impl Login {
         &self,
         login: impl Future<Output = Result<LoggedIn, ShardError>>,
     ) -> Result<LoggedIn, ShardError> {
+        if self.term.has_ended() {
+            return Err(self.unreachable(REPLACED));
+        }
         let limit = self.timeouts.connect;
         match tokio::time::timeout(limit, login).await {
             Ok(result) => result,

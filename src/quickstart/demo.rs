@@ -46,6 +46,7 @@ pub(crate) async fn make(proxy: SocketAddr, say: fn(&str)) -> Result<(), String>
         password: "".into(),
         account: Default::default(),
         accounts: None,
+        term: Default::default(),
         tls: None,
         timeouts: Timeouts::connecting_within(Duration::from_secs(10)),
     };

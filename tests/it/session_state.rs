@@ -293,6 +293,7 @@ async fn a_proxy_can_stand_in_place_of_a_server() {
         password: "".into(),
         account: Default::default(),
         accounts: None,
+        term: Default::default(),
         tls: None,
         timeouts: shard::Timeouts::connecting_within(std::time::Duration::from_secs(10)),
     };

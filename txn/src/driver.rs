@@ -7,6 +7,7 @@ use crate::undo::finish::FinishedBranches;
 use crate::undo::recovery::{self, ProvisionalBranches};
 use crate::{Gid, TransactionConfig, Xid};
 use catalog::{Catalog, ShardId};
+use errors::AvailabilityError;
 use meta_client::MetaService;
 use peers::Peers;
 use shard::{Answers, ConnClass, ServerConn, ShardDirectory, ShardError};
@@ -240,6 +241,27 @@ impl Recovering {
         all
     }
 
+    /// The branches that are not left to their proxy any longer, by transaction.
+    fn due(
+        &self,
+        catalog: &Catalog,
+        conns: &Conns,
+        recovery: &Recovery,
+        now: Duration,
+    ) -> BTreeMap<Gid, Vec<Xid>> {
+        let mut due = recovery.due(now, self.config.recovery_patience());
+        let mut hurried = self.board.hurried();
+        for (gid, branches) in recovery.due(now, Duration::ZERO) {
+            if hurried.contains_key(&gid) {
+                due.insert(gid, branches);
+            }
+        }
+        // A shard that is down shows its branches when it is back.
+        let all_answer = catalog.shard_ids().iter().all(|s| conns.0.contains_key(s));
+        hurried.retain(|_, since| !all_answer && since.elapsed() < HURRIED_FOR);
+        due
+    }
+
     /// Ends the branches whose proxy does not.
     async fn end_due(
         &self,
@@ -248,18 +270,7 @@ impl Recovering {
         recovery: &Recovery,
         now: Duration,
     ) {
-        let mut due = recovery.due(now, self.config.recovery_patience());
-        {
-            let mut hurried = self.board.hurried();
-            for (gid, branches) in recovery.due(now, Duration::ZERO) {
-                if hurried.contains_key(&gid) {
-                    due.insert(gid, branches);
-                }
-            }
-            // A shard that is down shows its branches when it is back.
-            let all_answer = catalog.shard_ids().iter().all(|s| conns.0.contains_key(s));
-            hurried.retain(|_, since| !all_answer && since.elapsed() < HURRIED_FOR);
-        }
+        let due = self.due(catalog, conns, recovery, now);
         // A shard that takes a request and does not answer costs each pass one wait, not one for each branch.
         let mut stuck = BTreeSet::new();
         for (gid, branches) in due {
@@ -282,13 +293,19 @@ impl Recovering {
                 if stuck.contains(&xid.shard) {
                     continue;
                 }
-                if conns.1.contains(&xid) {
-                    self.end_provisional(catalog, conns, xid, decision).await;
-                    continue;
-                }
+                let is_provisional = conns.1.contains(&xid);
                 let Some(conn) = self.conn(catalog, conns, xid.shard).await else {
                     continue;
                 };
+                if let Err(error) = conn.require_writable().await {
+                    tracing::warn!(%gid, %error, "an in-doubt branch cannot be resolved yet");
+                    stuck.insert(xid.shard);
+                    continue;
+                }
+                if is_provisional {
+                    self.end_provisional(catalog, conns, xid, decision).await;
+                    continue;
+                }
                 let commit = decision == Decision::Committed;
                 match conn.end_prepared(&xid.to_string(), commit).await {
                     Ok(true) => {
@@ -434,8 +451,20 @@ async fn prepared(conn: &mut ServerConn) -> Result<Vec<Xid>, ShardError> {
     Ok(rows.iter().filter_map(read).collect())
 }
 
+/// Fails if the transaction began under a later primary of its coordinator shard. A proxy with an outdated
+/// catalog would find no decision on the former one, and roll back part of a committed transaction.
+pub(crate) fn check_term(coordinator: &ServerConn, gid: Gid) -> Result<(), ShardError> {
+    if !coordinator.term.precedes(gid.term()) {
+        return Ok(());
+    }
+    let shard = coordinator.shard.to_string();
+    let why = "it has a new primary, whose address this proxy does not know yet".to_string();
+    Err(AvailabilityError::Unreachable { shard, why }.into())
+}
+
 /// Asks home what it has decided; what it has not is aborted by that.
 pub async fn ask(home: &mut ServerConn, gid: Gid) -> Result<Decision, ShardError> {
+    check_term(home, gid)?;
     Ok(match home.abort_unless_committed(&gid.to_string()).await? {
         true => Decision::Committed,
         false => Decision::Aborted,
@@ -457,9 +486,12 @@ pub fn random() -> Option<u64> {
 }
 
 /// A name for a transaction that begins now; `None` if the system has no random numbers.
-pub fn new_gid(home: ShardId) -> Option<Gid> {
+pub fn new_gid(catalog: &Catalog, home: ShardId) -> Option<Gid> {
+    // A gid has 16 bits for the shard.
+    u16::try_from(home.0).ok()?;
+    let term = catalog.shards.get(&home).map_or(0, |shard| shard.term);
     let mut random = [0; 6];
     aws_lc_rs::rand::fill(&mut random).ok()?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    Some(Gid::new(now.unwrap_or_default(), home, random))
+    Some(Gid::new(now.unwrap_or_default(), home, random).in_term(term))
 }

@@ -15,9 +15,20 @@ impl Gid {
         let mut bytes = [0; 16];
         let ms = since_epoch.as_millis() as u64;
         bytes[..6].copy_from_slice(&ms.to_be_bytes()[2..]);
-        bytes[6..10].copy_from_slice(&home.0.to_be_bytes());
+        bytes[8..10].copy_from_slice(&home.0.to_be_bytes()[2..]);
         bytes[10..].copy_from_slice(&random);
         Self(bytes)
+    }
+
+    /// Records the term of the coordinator shard's primary.
+    pub(crate) fn in_term(mut self, term: u16) -> Self {
+        self.0[6..8].copy_from_slice(&term.to_be_bytes());
+        self
+    }
+
+    /// The coordinator shard's term when the transaction began. Earlier primaries never had the decision.
+    pub(crate) fn term(&self) -> u16 {
+        u16::from_be_bytes([self.0[6], self.0[7]])
     }
 
     /// The smallest of those made later than `since_epoch` after 1970.
@@ -32,8 +43,7 @@ impl Gid {
 
     /// The shard with the decision.
     pub fn home(&self) -> ShardId {
-        let [.., a, b, c, d, _, _, _, _, _, _] = self.0;
-        ShardId(u32::from_be_bytes([a, b, c, d]))
+        ShardId(u16::from_be_bytes([self.0[8], self.0[9]]).into())
     }
 
     /// How long after 1970 it was made, by the clock of its proxy.
@@ -93,8 +103,9 @@ mod tests {
     #[test]
     fn says_when_and_where() {
         let at = Duration::from_millis(1_797_000_000_123);
-        let gid = Gid::new(at, ShardId(70_000), [1, 2, 3, 4, 5, 6]);
-        assert_eq!((gid.since_epoch(), gid.home()), (at, ShardId(70_000)));
+        let gid = Gid::new(at, ShardId(60_000), [1, 2, 3, 4, 5, 6]).in_term(300);
+        assert_eq!(gid.term(), 300);
+        assert_eq!((gid.since_epoch(), gid.home()), (at, ShardId(60_000)));
         assert_eq!(gid.to_string().parse(), Ok(gid));
         assert!(
             gid > Gid::first_after(at) && gid < Gid::first_after(at + Duration::from_millis(1))

@@ -173,6 +173,9 @@ pub async fn home_of(servers: &mut Servers<'_>, gid: Gid) -> HomeSays {
         Ok(home) => home,
         Err(why) => return HomeSays::Silent(why),
     };
+    if let Err(error) = crate::driver::check_term(home, gid) {
+        return HomeSays::Silent(error.to_string());
+    }
     match home.decision(&gid.to_string()).await {
         Ok(Some(true)) => HomeSays::Decided(Decision::Committed),
         Ok(Some(false)) => HomeSays::Decided(Decision::Aborted),

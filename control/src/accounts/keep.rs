@@ -150,6 +150,7 @@ async fn clean_one(
     manager: &Login,
 ) -> Result<bool, ShardError> {
     let mut m = Manager::connect(manager).await?;
+    m.require_writable().await?;
     if !m.belongs_to(&cluster.catalog().cluster).await? {
         // What looks forgotten there is the other one's.
         return Ok(false);

@@ -44,8 +44,15 @@ pub struct Shard {
     /// True if new databases and single tables go elsewhere.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
+    /// How often the primary has been replaced; wraps around.
+    #[serde(default, skip_serializing_if = "is_first_term")]
+    pub term: u16,
     /// The primary first; [`Shard::new`] and reading make sure of it.
     instances: Vec<Instance>,
+}
+
+fn is_first_term(term: &u16) -> bool {
+    *term == 0
 }
 
 impl Shard {
@@ -62,6 +69,7 @@ impl Shard {
             id,
             name: name.to_string(),
             disabled: false,
+            term: 0,
             instances: vec![primary],
         }
     }
@@ -76,9 +84,12 @@ impl Shard {
         &self.instances
     }
 
-    /// The primary is at another address from now on.
+    /// Points the shard to a server. A new address begins a new term.
     pub(crate) fn move_primary(&mut self, host: &str, port: u16) {
         let primary = &mut self.instances[0];
+        if primary.address() != (host, port) {
+            self.term = self.term.wrapping_add(1);
+        }
         (primary.host, primary.port) = (host.to_string(), port);
     }
 }
@@ -97,6 +108,8 @@ struct StoredShard {
     name: String,
     #[serde(default)]
     disabled: bool,
+    #[serde(default)]
+    term: u16,
     #[serde(default)]
     instances: Vec<Instance>,
     host: Option<String>,
@@ -121,6 +134,7 @@ impl TryFrom<StoredShard> for Shard {
                 id: s.id,
                 name: s.name,
                 disabled: s.disabled,
+                term: s.term,
                 instances,
             }),
             n => Err(format!("shard {} has {n} primaries instead of one", s.name)),

@@ -351,7 +351,9 @@ impl Branches {
         }
         let gid = match open.gid {
             Some(gid) => gid,
-            None => txn::driver::new_gid(home).ok_or(TransactionError::NoName)?,
+            None => {
+                txn::driver::new_gid(&worker.catalog(), home).ok_or(TransactionError::NoName)?
+            }
         };
         open.gid = Some(gid);
         Ok(Some(match mode {

@@ -71,9 +71,8 @@ impl Worker {
         let handle = shards.get(name).ok_or_else(|| {
             unreachable("it is in the catalog but this proxy has no account for it")
         })?;
-        let primary = catalog.shards.get(&shard).map(|s| s.primary());
-        let reached = (&*handle.login.host, handle.login.port);
-        let Some(primary) = primary.filter(|p| p.address() == reached) else {
+        let current = catalog.shards.get(&shard).filter(|s| handle.is_current(s));
+        let Some(primary) = current.map(|s| s.primary()) else {
             return Err(unreachable("it is moving to another address; try again"));
         };
         let limits = limits(&self.shared.pool, self.shared.workers);
@@ -118,7 +117,10 @@ impl Worker {
         let is_old = |p: &InstancePool| {
             let pool = &p.pool;
             let now = handles.get(&*pool.login.shard).map(|h| &h.login);
-            now.is_none_or(|l| (&l.user, &l.password) != (&pool.login.user, &pool.login.password))
+            pool.login.term.has_ended()
+                || now.is_none_or(|l| {
+                    (&l.user, &l.password) != (&pool.login.user, &pool.login.password)
+                })
         };
         let pools = self.pools.borrow();
         let old: Vec<_> = pools.iter().filter(|(_, p)| is_old(p)).collect();

@@ -53,8 +53,8 @@ impl ServerConn {
         expect: Expect,
         limit: Option<Limit>,
     ) -> Result<ServerAnswer, ShardError> {
-        let health = self.health.clone();
-        let answer = for_answer(health, limit, self.whole_answer(expect)).await;
+        let liveness = self.liveness();
+        let answer = for_answer(liveness, limit, self.whole_answer(expect)).await;
         answer.unwrap_or_else(|why| Err(self.given_up(why)))
     }
 

@@ -164,12 +164,12 @@ impl ServerConn {
         if self.due.is_empty() {
             return Ok(());
         }
-        let (health, limit) = (self.health.clone(), self.timeouts.own());
+        let (liveness, limit) = (self.liveness(), self.timeouts.own());
         let answers = async {
             poll_fn(|cx| self.poll_flush(cx)).await?;
             poll_fn(|cx| self.poll_due(cx)).await
         };
-        let answered = for_answer(health, Some(limit), answers).await;
+        let answered = for_answer(liveness, Some(limit), answers).await;
         answered.unwrap_or_else(|why| Err(self.given_up(why)))?;
         self.dirty = !self.carry.is_empty();
         Ok(())
@@ -178,8 +178,8 @@ impl ServerConn {
     /// Waits, at most as long as a KILL may take, until nothing that went ahead of the request can be hit by
     /// one.
     pub async fn prefixes_answered(&mut self) -> Result<(), ShardError> {
-        let (health, limit) = (self.health.clone(), self.timeouts.kill());
-        let answered = for_answer(health, Some(limit), poll_fn(|cx| self.poll_due(cx))).await;
+        let (liveness, limit) = (self.liveness(), self.timeouts.kill());
+        let answered = for_answer(liveness, Some(limit), poll_fn(|cx| self.poll_due(cx))).await;
         answered.unwrap_or_else(|why| Err(self.given_up(why)))?;
         self.carry_is_news = !self.carry.is_empty();
         Ok(())

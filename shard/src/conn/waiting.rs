@@ -4,6 +4,7 @@
 use super::ServerConn;
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
+use crate::term::{PrimaryTerm, REPLACED};
 use crate::timeouts::Limit;
 use errors::AvailabilityError;
 use std::future::poll_fn;
@@ -23,9 +24,21 @@ pub(super) enum GivenUp {
     Late(Limit),
 }
 
+impl GivenUp {
+    pub(super) fn replaced() -> Self {
+        Self::Down(REPLACED.to_string())
+    }
+}
+
+/// What says that a server is not worth waiting for.
+pub(super) struct Liveness {
+    health: Option<Arc<InstanceHealth>>,
+    term: PrimaryTerm,
+}
+
 /// Waits for `work`.
 pub(super) async fn for_answer<T>(
-    health: Option<Arc<InstanceHealth>>,
+    Liveness { health, term }: Liveness,
     limit: Option<Limit>,
     work: impl Future<Output = T>,
 ) -> Result<T, GivenUp> {
@@ -40,6 +53,9 @@ pub(super) async fn for_answer<T>(
         if let Some(limit) = limit.filter(|l| began.elapsed() >= l.time) {
             return Err(GivenUp::Late(limit));
         }
+        if term.has_ended() {
+            return Err(GivenUp::replaced());
+        }
         if let Some(health) = health.as_ref().filter(|h| h.is_down()) {
             return Err(GivenUp::Down(health.detail().error));
         }
@@ -47,6 +63,13 @@ pub(super) async fn for_answer<T>(
 }
 
 impl ServerConn {
+    pub(super) fn liveness(&self) -> Liveness {
+        Liveness {
+            health: self.health.clone(),
+            term: self.term.clone(),
+        }
+    }
+
     /// The connection is to an instance that is checked: waits for it end when it counts as down.
     pub fn watch(&mut self, health: Arc<InstanceHealth>) {
         self.health = Some(health);
@@ -87,8 +110,8 @@ impl ServerConn {
         if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(poll(cx, self))).await {
             return done;
         }
-        let health = self.health.clone();
-        let done = for_answer(health, None, poll_fn(|cx| poll(cx, self))).await;
+        let liveness = self.liveness();
+        let done = for_answer(liveness, None, poll_fn(|cx| poll(cx, self))).await;
         done.unwrap_or_else(|why| Err(self.given_up(why)))
     }
 }

@@ -267,6 +267,7 @@ async fn forget(
     (marked, tables): (&[[u8; 16]], &BTreeSet<String>),
     new: &Batch,
 ) -> Result<BTreeSet<[u8; 16]>, ShardError> {
+    conn.require_writable().await?;
     let mut left = BTreeSet::new();
     for gids in marked.chunks(AT_ONCE) {
         for images in tables {
@@ -282,6 +283,7 @@ async fn forget(
 /// True if the shard has tables with images afterwards.
 async fn sweep(login: &Login, images_too: bool) -> Result<bool, ShardError> {
     let mut conn = connect(login).await?;
+    conn.require_writable().await?;
     marks::sweep(&mut conn).await?;
     if images_too {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -41,7 +41,7 @@ pub(super) async fn announce(s: &mut Session, tables: TableBits) -> Result<Annou
     let open = s.branches.iter().filter(|b| b.open);
     let shards: Vec<_> = open.map(|b| b.shard).collect();
     // In mode `best_effort` it has no name so far.
-    let named = || txn::driver::new_gid(*shards.first()?);
+    let named = || txn::driver::new_gid(&s.worker.catalog(), *shards.first()?);
     let Some(gid) = s.branches.transaction.gid().or_else(named) else {
         s.branches.rollback_all().await;
         return Err(TransactionError::NoName.into());
