@@ -1,12 +1,10 @@
-//! AUTO_INCREMENT values of sharded tables, from blocks leased ahead.
+//! AUTO_INCREMENT values of sharded and reference tables, from blocks leased ahead. All workers draw from the
+//! same block, so the ids of one proxy ascend.
 
 use catalog::{Table, TableId};
 use meta_client::{MetaError, MetaService};
-use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Range;
-use std::rc::Rc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,25 +13,39 @@ const BLOCK_MIN: u64 = 100;
 const BLOCK_MAX: u64 = 100_000;
 /// A block that lasts less than this is followed by a larger one.
 const BLOCK_TIME: Duration = Duration::from_secs(5);
+/// Leases for one statement: an explicit id can overtake a block that is being leased.
+const LEASES_MAX: u32 = 16;
 
-/// The largest ids that statements of this process gave themselves, by table: blocks that its workers hold
-/// are used from behind them.
+/// The ids of one table in this process.
 #[derive(Debug, Default)]
-pub(crate) struct GivenIds(Mutex<HashMap<TableId, Arc<AtomicU64>>>);
-
-impl GivenIds {
-    fn of(&self, table: TableId) -> Arc<AtomicU64> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.entry(table).or_default().clone()
-    }
+struct Sequence {
+    free: Range<u64>,
+    /// Above every explicit id, also one that arrived while a block was being leased.
+    floor: u64,
+    /// Size and time of the last lease.
+    last_lease: Option<(u64, Instant)>,
+    /// One lease at a time, so that blocks are used in ascending order.
+    leasing: Arc<tokio::sync::Mutex<()>>,
 }
 
-#[derive(Debug)]
-struct Block {
-    given: Arc<AtomicU64>,
-    free: Range<u64>,
-    size: u64,
-    leased: Instant,
+impl Sequence {
+    /// The next `count` ids, if the block has them.
+    fn take(&mut self, count: u64) -> Option<Range<u64>> {
+        let start = self.free.start.max(self.floor);
+        let end = start
+            .checked_add(count)
+            .filter(|end| *end <= self.free.end)?;
+        self.free.start = end;
+        Some(start..end)
+    }
+
+    fn next_block_size(&self) -> u64 {
+        match self.last_lease {
+            Some((size, at)) if at.elapsed() < BLOCK_TIME => (size * 4).min(BLOCK_MAX),
+            Some((size, _)) => (size / 2).max(BLOCK_MIN),
+            None => BLOCK_MIN,
+        }
+    }
 }
 
 /// Why there is no id.
@@ -47,107 +59,75 @@ pub(crate) enum IdError {
     Full(u64),
 }
 
-/// Blocks of one worker.
+/// The id blocks of the process.
 pub(crate) struct IdBlocks {
     meta: Arc<dyn MetaService>,
-    given: Arc<GivenIds>,
-    blocks: RefCell<HashMap<TableId, Block>>,
-    leasing: RefCell<HashMap<TableId, Rc<tokio::sync::Mutex<()>>>>,
+    sequences: Mutex<HashMap<TableId, Sequence>>,
 }
 
 impl IdBlocks {
     /// Without any block yet.
-    pub(crate) fn new(meta: Arc<dyn MetaService>, given: Arc<GivenIds>) -> Self {
-        Self {
-            meta,
-            given,
-            blocks: RefCell::default(),
-            leasing: RefCell::default(),
-        }
+    pub(crate) fn new(meta: Arc<dyn MetaService>) -> Self {
+        let sequences = Mutex::default();
+        Self { meta, sequences }
+    }
+
+    fn with<T>(&self, table: TableId, work: impl FnOnce(&mut Sequence) -> T) -> T {
+        let mut all = self
+            .sequences
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        work(all.entry(table).or_default())
     }
 
     /// The ids of a table came from its server for a while: what is left of a block may be in use.
     pub(crate) fn forget(&self, table: TableId) {
-        self.blocks.borrow_mut().remove(&table);
-    }
-
-    /// `count` consecutive ids, if the block at hand has them.
-    pub(crate) fn take(&self, table: TableId, count: u64) -> Option<Range<u64>> {
-        let mut blocks = self.blocks.borrow_mut();
-        let b = blocks.get_mut(&table)?;
-        let behind = b.given.load(Ordering::Relaxed).saturating_add(1);
-        b.free.start = b.free.start.max(behind.min(b.free.end));
-        if b.free.end - b.free.start < count {
-            return None;
-        }
-        let out = b.free.start..b.free.start + count;
-        b.free.start = out.end;
-        Some(out)
+        self.with(table, |s| (s.free, s.last_lease) = (0..0, None));
     }
 
     /// `count` consecutive ids; leases a block if need be.
     pub(crate) async fn get(&self, table: &Table, count: u64) -> Result<Range<u64>, IdError> {
         let max = table.auto_increment.as_ref().map_or(u64::MAX, |a| a.max);
-        // Another session may take from a new block first, so look more than once, but not for ever:
-        // at the end of the number range a block is empty.
-        for _ in 0..16 {
-            if let Some(ids) = self.take(table.id, count) {
-                return if ids.end - 1 > max {
-                    Err(IdError::Full(max))
-                } else {
-                    Ok(ids)
-                };
-            }
-            self.lease(table.id, 0, count).await?;
-        }
-        Err(IdError::Full(max))
+        let ids = self.draw(table.id, count, |s| s.take(count)).await?;
+        ids.filter(|ids| ids.end.saturating_sub(1) <= max)
+            .ok_or(IdError::Full(max))
     }
 
-    /// One lease at a time a table: the others wait and find its block.
-    async fn lease(&self, table: TableId, at_least: u64, count: u64) -> Result<(), IdError> {
-        let gate = self.leasing.borrow_mut().entry(table).or_default().clone();
-        let _held = gate.lock().await;
-        let size = {
-            let blocks = self.blocks.borrow();
-            match blocks.get(&table) {
-                Some(b) if b.free.end - b.free.start >= count && b.free.start >= at_least => {
-                    return Ok(());
-                }
-                Some(b) if b.leased.elapsed() < BLOCK_TIME => (b.size * 4).min(BLOCK_MAX),
-                Some(b) => (b.size / 2).max(BLOCK_MIN),
-                None => BLOCK_MIN,
-            }
-        };
-        let free = self
-            .meta
-            .lease_ids(table, at_least, size.max(count))
-            .await?;
-        let block = Block {
-            given: self.given.of(table),
-            free,
-            size,
-            leased: Instant::now(),
-        };
-        self.blocks.borrow_mut().insert(table, block);
-        Ok(())
-    }
-
-    /// A statement gives ids itself: later generated ones must lie above, as on one server. Of blocks that
-    /// other proxies hold nothing is known here.
+    /// Notes an explicit id: later generated ones lie above it, as on one server. Blocks that other proxies
+    /// hold are not affected.
     pub(crate) async fn observe(&self, table: TableId, given: u64) -> Result<(), IdError> {
-        self.given.of(table).fetch_max(given, Ordering::Relaxed);
-        {
-            let mut blocks = self.blocks.borrow_mut();
-            if let Some(b) = blocks.get_mut(&table) {
-                if given < b.free.start {
-                    return Ok(());
-                }
-                if given.saturating_add(1) < b.free.end {
-                    b.free.start = given + 1;
-                    return Ok(());
-                }
+        let raise = |s: &mut Sequence| {
+            s.floor = s.floor.max(given.saturating_add(1));
+            (given < s.free.end).then_some(())
+        };
+        self.draw(table, 1, raise).await.map(drop)
+    }
+
+    /// Leases blocks of at least `count` ids until `attempt` succeeds; `None` at the end of the number range.
+    async fn draw<T>(
+        &self,
+        table: TableId,
+        count: u64,
+        attempt: impl Fn(&mut Sequence) -> Option<T>,
+    ) -> Result<Option<T>, IdError> {
+        let leasing = match self.with(table, |s| attempt(s).ok_or_else(|| s.leasing.clone())) {
+            Ok(drawn) => return Ok(Some(drawn)),
+            Err(leasing) => leasing,
+        };
+        let _leasing = leasing.lock().await;
+        let mut drawn = self.with(table, &attempt);
+        for _ in 0..LEASES_MAX {
+            if drawn.is_some() {
+                break;
             }
+            let (floor, size) = self.with(table, |s| (s.floor, s.next_block_size()));
+            let free = self.meta.lease_ids(table, floor, size.max(count)).await?;
+            // Under one lock, so that no other worker uses the block up first.
+            drawn = self.with(table, |s| {
+                (s.free, s.last_lease) = (free, Some((size, Instant::now())));
+                attempt(s)
+            });
         }
-        self.lease(table, given.saturating_add(1), 1).await
+        Ok(drawn)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
-use crate::ids::GivenIds;
+use crate::ids::IdBlocks;
 use crate::metrics::Metrics;
 use crate::published_pools::PublishedPools;
 use crate::questions::Question;
@@ -67,8 +67,8 @@ pub struct Shared {
     pub(crate) traffic: TrafficStates,
     /// What the workers' pools hold.
     pub(crate) pools: PublishedPools,
-    /// Ids that statements gave themselves.
-    pub(crate) given_ids: Arc<GivenIds>,
+    /// AUTO_INCREMENT blocks.
+    pub(crate) ids: IdBlocks,
     /// Sizes of tables, as far as somebody asked.
     pub sizes: Arc<KnownSizes>,
     /// Starts redistributions; set once orders are taken here.

@@ -5,6 +5,7 @@ mod answers;
 use self::answers::Answers;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
+use crate::ids::IdBlocks;
 use crate::metrics::Metrics;
 use crate::process_state::{LogLevels, Shared};
 use crate::published_pools::PublishedPools;
@@ -123,6 +124,7 @@ impl Proxy {
             recovery: Arc::default(),
             commits: Arc::default(),
             key_moves: Arc::default(),
+            ids: IdBlocks::new(meta.clone()),
             meta,
             directory,
             users,
@@ -134,7 +136,6 @@ impl Proxy {
             log,
             traffic: TrafficStates::default(),
             pools: PublishedPools::new(workers),
-            given_ids: Arc::default(),
             sizes: Arc::default(),
             reshards: OnceLock::new(),
             rsa: OnceLock::new(),

@@ -20,7 +20,6 @@ use self::kept_tables::KeptTables;
 use self::lock_waits::LockWaits;
 use self::pipelines::Pipelines;
 use self::texts::{Assigned, Texts};
-use crate::ids::IdBlocks;
 use crate::moving::MovingTables;
 use crate::plans::CachedPlan;
 use crate::process_state::Shared;
@@ -79,8 +78,6 @@ pub(crate) struct Worker {
     kept_tables: KeptTables,
     /// Settings of a fresh connection.
     pub fresh: Rc<Settings>,
-    /// AUTO_INCREMENT blocks.
-    pub ids: IdBlocks,
     /// Which statements are refused or limited.
     pub traffic: RefCell<Rc<TrafficRules>>,
     /// What it counts.
@@ -136,7 +133,6 @@ impl Worker {
             in_use: Rc::default(),
             kept_tables: KeptTables::default(),
             fresh,
-            ids: IdBlocks::new(shared.meta.clone(), shared.given_ids.clone()),
             traffic: RefCell::new(TrafficRules::new(&catalog, &shared.traffic)),
             recorder: Recorder::new(shared.statistics.clone(), index),
             pads: RefCell::default(),
@@ -186,7 +182,7 @@ impl Worker {
             *self.traffic.borrow_mut() = traffic;
             let before = self.epoch();
             let moved = catalog.moved.iter().filter(|(_, at)| **at > before);
-            moved.for_each(|(table, _)| self.ids.forget(*table));
+            moved.for_each(|(table, _)| self.shared.ids.forget(*table));
             let moving = self.moving().next(&catalog);
             self.moving.replace(moving.into());
             self.shared.worker_reached(self.index, catalog.epoch);

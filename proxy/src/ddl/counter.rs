@@ -41,7 +41,7 @@ impl Change<'_> {
             Ok(_) | Err(MetaError::Rejected(_)) => {}
             Err(e) => return Err(InsertError::NoIds { why: e.to_string() }.into()),
         }
-        Ok(self.worker.ids.observe(table.id, next - 1).await?)
+        Ok(self.worker.shared.ids.observe(table.id, next - 1).await?)
     }
 
     async fn counter_on(&self, shard: catalog::ShardId, table: &Table) -> Result<u64, Stop> {

@@ -119,7 +119,7 @@ async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>
         match alike.first() {
             Some(RowId::Generated) => {
                 if let Some(max) = given.take() {
-                    s.worker.ids.observe(insert.table.id, max).await?;
+                    s.worker.shared.ids.observe(insert.table.id, max).await?;
                 }
                 out.extend(consecutive(s, &insert.table, alike.len() as u64).await?);
             }
@@ -130,7 +130,7 @@ async fn draw(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>
         }
     }
     if let Some(max) = given {
-        s.worker.ids.observe(insert.table.id, max).await?;
+        s.worker.shared.ids.observe(insert.table.id, max).await?;
     }
     Ok(out)
 }

@@ -20,6 +20,6 @@ pub(super) async fn consecutive(s: &Session, table: &Table, count: u64) -> Resul
     let offset = Some(set("auto_increment_offset", offset)).filter(|o| *o <= step);
     let offset = offset.unwrap_or(0) % step;
     // So many numbers have exactly `count` in the rhythm.
-    let drawn = s.worker.ids.get(table, count * step).await?;
+    let drawn = s.worker.shared.ids.get(table, count * step).await?;
     Ok(drawn.filter(|id| id % step == offset).collect())
 }

@@ -289,7 +289,7 @@ async fn ids(
             return Err(InsertError::GivenId { column, table }.into());
         }
         if max > 0 {
-            s.worker.ids.observe(one.table.id, max).await?;
+            s.worker.shared.ids.observe(one.table.id, max).await?;
         }
         let drawn = match missing {
             0 => Vec::new(),

@@ -294,7 +294,12 @@ impl Changes<'_, '_> {
             given.map(|(column, value)| ParamRef::of_cell(column, value))
             && let Ok(id) = u64::try_from(id)
         {
-            self.writer.worker().ids.observe(table.id, id).await?;
+            self.writer
+                .worker()
+                .shared
+                .ids
+                .observe(table.id, id)
+                .await?;
         }
         Ok(())
     }
