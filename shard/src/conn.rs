@@ -56,6 +56,8 @@ pub struct ServerConn {
     pub settings: Rc<Settings>,
     /// Database that is current.
     pub database: Option<Rc<str>>,
+    /// See [`Effect::PrivilegesLost`].
+    pub(crate) needs_use: bool,
     /// Statements prepared on it.
     pub prepared: PreparedStatements,
     /// Bytes read that no step took yet.
@@ -192,6 +194,7 @@ impl ServerConn {
             class,
             settings: fresh,
             database: None,
+            needs_use: false,
             prepared: PreparedStatements::new(prepared_max),
             carry: Vec::new(),
             out: Vec::new(),

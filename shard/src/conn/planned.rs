@@ -15,6 +15,8 @@ pub(crate) enum Effect {
     Settings(Rc<Settings>),
     /// Its database is this.
     Database(Rc<str>),
+    /// The server has forgotten the privileges on the current database, until the next USE.
+    PrivilegesLost,
     /// Its clock is set, or runs again.
     Clock(bool),
     /// Its transaction is this branch.
@@ -139,6 +141,11 @@ impl ServerConn {
     /// Plans a statement ahead of the next request, behind those of its section.
     pub(crate) fn plan(&mut self, section: Section, statement: &str, effect: Effect) {
         self.planned.sections[section as usize].push(statement, effect);
+    }
+
+    /// What the planned statements of a section will do.
+    pub(crate) fn planned_effects(&self, section: Section) -> &[Effect] {
+        &self.planned.sections[section as usize].effects
     }
 
     /// Forgets the last statement of a section if it is the one that has changes kept, and gives its number.

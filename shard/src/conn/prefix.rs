@@ -234,7 +234,8 @@ impl ServerConn {
         self.in_transaction = status & SERVER_STATUS_IN_TRANS != 0;
         match effect {
             Effect::Settings(settings) => self.settings = settings,
-            Effect::Database(database) => self.database = Some(database),
+            Effect::Database(database) => (self.database, self.needs_use) = (Some(database), false),
+            Effect::PrivilegesLost => self.needs_use = true,
             Effect::Clock(is_set) => self.clock_is_set = is_set,
             Effect::Branch(xid) => self.begun = Begun::Xa(xid),
             Effect::Kept(gid) => self.begun = Begun::Kept(gid),

@@ -50,6 +50,7 @@ impl ServerConn {
                         SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
                         LIMIT 1 INTO @shardwright_snapshot";
             self.plan_as_committer(Section::Transaction, read, None);
+            self.plan_use_after_role();
         }
         for name in savepoints {
             self.plan_transaction_savepoint(name);
@@ -65,7 +66,12 @@ impl ServerConn {
         let off = self.has_roles.then_some("ROLE NONE");
         let behind: Vec<&str> = off.into_iter().chain(then).collect();
         if !behind.is_empty() {
-            self.plan(section, &format!("SET {}", behind.join(", ")), Effect::Done);
+            let effect = if self.has_roles && self.loses_privileges_with_role() {
+                Effect::PrivilegesLost
+            } else {
+                Effect::Done
+            };
+            self.plan(section, &format!("SET {}", behind.join(", ")), effect);
         }
     }
 

@@ -3,6 +3,7 @@
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
 use crate::settings::Settings;
+use sql::Flavor;
 use sql::ident::quote_name;
 use std::rc::Rc;
 
@@ -23,14 +24,44 @@ impl ServerConn {
                 None => self.settings = settings.clone(),
             }
         }
-        if let Some(db) = database
-            && self.database.as_ref() != Some(db)
+        if let Some(db) = database.or(self.database.as_ref())
+            && (self.needs_use || self.database.as_ref() != Some(db))
         {
-            let sql = format!("USE {}", quote_name(db));
-            self.plan(Section::Session, &sql, Effect::Database(db.clone()));
-            if let Some(set) = settings.behind_use() {
-                self.plan(Section::Session, &set, Effect::Harmless);
+            self.plan_use(Section::Session, db.clone(), settings);
+        }
+        self.plan_use_after_role();
+    }
+
+    fn plan_use(&mut self, section: Section, database: Rc<str>, settings: &Settings) {
+        let sql = format!("USE {}", quote_name(&database));
+        self.plan(section, &sql, Effect::Database(database));
+        if let Some(set) = settings.behind_use() {
+            self.plan(section, &set, Effect::Harmless);
+        }
+    }
+
+    /// True if SET ROLE NONE makes the server forget the privileges on the current database (MySQL 8.0).
+    pub(super) fn loses_privileges_with_role(&self) -> bool {
+        let flavor = Flavor::from_version(&self.version);
+        !flavor.mariadb && flavor.version < 80_400
+    }
+
+    /// Restores the privileges for the next request, if the planned start of the transaction loses them.
+    pub(super) fn plan_use_after_role(&mut self) {
+        let mut begin = self.planned_effects(Section::Transaction).iter();
+        if !begin.any(|effect| matches!(effect, Effect::PrivilegesLost)) {
+            return;
+        }
+        let (mut database, mut settings) = (self.database.clone(), self.settings.clone());
+        for effect in self.planned_effects(Section::Session) {
+            match effect {
+                Effect::Database(planned) => database = Some(planned.clone()),
+                Effect::Settings(planned) => settings = planned.clone(),
+                _ => {}
             }
+        }
+        if let Some(database) = database {
+            self.plan_use(Section::Request, database, &settings);
         }
     }
 

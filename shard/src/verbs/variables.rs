@@ -74,6 +74,7 @@ impl ServerConn {
         if let Err(e) = self.run_own("SET ROLE NONE").await {
             return Err(self.broken(e));
         }
+        self.needs_use = self.loses_privileges_with_role();
         let rows = answer.map_or(Ok(Vec::new()), |a| a.text_rows());
         rows.map_err(|e| self.broken(e))
     }
