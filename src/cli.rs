@@ -2,7 +2,7 @@
 
 use crate::log::LogFormat;
 use clap::{Args, Parser, Subcommand};
-use std::io::{BufRead, IsTerminal};
+use std::io::{BufRead, IsTerminal, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -122,9 +122,9 @@ pub(crate) struct QuickstartArgs {
     /// An option for every shard server, such as innodb-buffer-pool-size=4G; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::quickstart::servers::option)]
     pub(crate) shard_option: Vec<String>,
-    /// Connections to each shard, of all workers together.
-    #[arg(long, default_value_t = 64)]
-    pub(crate) connections: usize,
+    /// Connections to each shard, of all workers together [default: from the server's max_connections].
+    #[arg(long)]
+    pub(crate) connections: Option<usize>,
 }
 
 /// Arguments of `meta`.
@@ -171,9 +171,15 @@ pub(crate) struct ProxyArgs {
     /// The configuration file.
     #[arg(long, short, env = "SHARDWRIGHT_CONFIG")]
     pub(crate) config: PathBuf,
-    /// Read and check the configuration, then end.
+    /// Check the configuration and the certificates, tokens and password files that it names, then exit.
     #[arg(long)]
     pub(crate) check: bool,
+}
+
+/// Prints a line. Unlike `println!`, it does not panic when the reader has gone, as after `| head`.
+pub(crate) fn say(text: &str) {
+    let mut out = std::io::stdout().lock();
+    let _ = writeln!(out, "{text}").and_then(|()| out.flush());
 }
 
 /// Prints the verifiers of the password on standard input.
@@ -191,6 +197,5 @@ pub(crate) fn hash_password() -> Result<(), String> {
         return Err("the password is empty".to_string());
     }
     let [native, crypt] = wire::password::verifiers(password).map_err(|e| e.to_string())?;
-    println!("password = [\"{native}\", \"{crypt}\"]");
-    Ok(())
+    writeln!(std::io::stdout(), "password = [\"{native}\", \"{crypt}\"]").map_err(|e| e.to_string())
 }

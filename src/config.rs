@@ -248,7 +248,7 @@ fn check(c: &Config) -> Result<(), String> {
         ));
     }
     c.peers.check()?;
-    if c.pool.connections_per_shard == 0 {
+    if c.pool.connections_per_shard == Some(0) {
         return Err("pool.connections_per_shard must be at least 1".to_string());
     }
     if let Some(u) = c.users.iter().find(|u| u.password.is_empty()) {

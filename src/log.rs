@@ -78,6 +78,8 @@ pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
     };
     let filter = read(text).map_err(|e| format!("{at} = {e}"))?;
     let log = tracing_subscriber::fmt()
+        // Reporting a closed stderr on stderr would panic.
+        .log_internal_errors(false)
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
     let (started, reload): (_, Reload) = match config.format {

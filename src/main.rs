@@ -1,5 +1,5 @@
 //! The server binary: parses arguments, starts roles, stops them.
-#![warn(missing_docs)]
+#![warn(missing_docs, clippy::print_stdout)]
 
 mod cli;
 mod config;
@@ -9,6 +9,7 @@ mod role;
 mod status;
 
 use clap::Parser;
+use std::io::Write;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -18,7 +19,7 @@ fn main() -> ExitCode {
     match run(&cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
-            eprintln!("shardwright: {e}");
+            let _ = writeln!(std::io::stderr(), "shardwright: {e}");
             ExitCode::FAILURE
         }
     }

@@ -7,7 +7,7 @@ mod nodes;
 pub(crate) mod servers;
 mod time_zones;
 
-use crate::cli::QuickstartArgs;
+use crate::cli::{QuickstartArgs, say};
 use crate::config::{AdminConfig, Config};
 use crate::role;
 use control::ShardConfig;
@@ -18,7 +18,7 @@ use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
 use servers::Server;
 use stats::config::{SlowLogConfig, StatisticsConfig};
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -110,11 +110,11 @@ fn stop(dir: &Path) -> Result<(), String> {
                 std::thread::sleep(Duration::from_millis(50));
             }
         }
-        None => println!("nothing was running in {}", dir.display()),
+        None => say(&format!("nothing was running in {}", dir.display())),
     }
     // A quickstart that was killed leaves its shards.
     servers::stop_all(dir)?;
-    println!("stopped");
+    say("stopped");
     Ok(())
 }
 
@@ -152,13 +152,13 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
     loop {
         match lines.recv_timeout(until.saturating_duration_since(Instant::now())) {
             Ok(line) => {
-                println!("{line}");
+                say(&line);
                 if line == "ready" {
-                    println!(
+                    say(&format!(
                         "running in the background; stop it with: shardwright quickstart \
                               --stop --dir {}",
                         args.dir.display()
-                    );
+                    ));
                     return Ok(());
                 }
             }
@@ -181,12 +181,6 @@ fn foreground(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
     result.and(stopped)
 }
 
-fn say(text: &str) {
-    // A reader that went away is no reason to end.
-    let mut out = std::io::stdout().lock();
-    let _ = writeln!(out, "{text}").and_then(|()| out.flush());
-}
-
 fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
     let runtime = role::proxy::runtime()?;
     let token_file = dir.join("token");
@@ -204,19 +198,21 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
         } else {
             None
         };
-        let proxy = role::proxy::start(config(args, dir, &servers, &nodes.endpoints), tls).await?;
+        let mut proxy =
+            role::proxy::start(config(args, dir, &servers, &nodes.endpoints), tls).await?;
         if !args.no_demo {
             demo::make(proxy.address, say).await?;
         }
+        let mut signals = role::Signals::install()?;
         say(&welcome(args, &proxy.address, &servers));
         say("ready");
-        tokio::select! {
-            done = role::wait_for_signal() => done?,
-            () = role::stdin_closed(), if args.until_stdin_closes => {}
-        }
+        let served = tokio::select! {
+            served = proxy.serve_until(&mut signals) => served,
+            () = role::stdin_closed(), if args.until_stdin_closes => Ok(()),
+        };
         say("stopping");
-        proxy.stop(Duration::from_secs(3)).await;
-        Ok(())
+        proxy.stop().await;
+        served
     })
 }
 

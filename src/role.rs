@@ -4,17 +4,39 @@ pub(crate) mod meta;
 pub(crate) mod mover;
 pub(crate) mod proxy;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Waits for Ctrl-C or SIGTERM.
-pub(crate) async fn wait_for_signal() -> Result<(), String> {
-    let mut term = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
-    let mut int = signal(SignalKind::interrupt()).map_err(|e| e.to_string())?;
-    tokio::select! {
-        _ = term.recv() => {}
-        _ = int.recv() => {}
+/// The signals that the process handles.
+pub(crate) struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+    hangup: Signal,
+}
+
+impl Signals {
+    /// Replaces the default actions, which kill the process. Needs a runtime.
+    pub(crate) fn install() -> Result<Self, String> {
+        let handle = |kind| signal(kind).map_err(|e| format!("cannot handle signals: {e}"));
+        Ok(Self {
+            terminate: handle(SignalKind::terminate())?,
+            interrupt: handle(SignalKind::interrupt())?,
+            hangup: handle(SignalKind::hangup())?,
+        })
     }
-    Ok(())
+
+    /// Waits for the next SIGTERM or Ctrl-C.
+    pub(crate) async fn termination(&mut self) {
+        loop {
+            tokio::select! {
+                _ = self.terminate.recv() => return,
+                _ = self.interrupt.recv() => return,
+                Some(()) = self.hangup.recv() => {}
+            }
+            tracing::info!(
+                "SIGHUP ignored: certificates and rotated logs are reopened automatically"
+            );
+        }
+    }
 }
 
 /// Waits for the end of standard input.

@@ -1,11 +1,12 @@
 //! What the admin port shows of a running proxy.
 
 use control::{Cluster, ClusterGauges};
-use prometheus_client::encoding::text::encode_eof;
+use prometheus_client::encoding::text::{encode_eof, encode_registry};
+use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge};
+use prometheus_client::registry::Registry;
 use proxy::{ProxyGauges, Shared};
-use shard::Answers;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::time::UNIX_EPOCH;
 
 /// What the port reads from.
 pub(crate) struct ProxyStatus {
@@ -32,22 +33,15 @@ impl ProxyStatus {
 
 impl admin::Status for ProxyStatus {
     fn not_ready(&self) -> Vec<String> {
-        let mut out = Vec::new();
-        if self.proxy.registry.closing.load(Ordering::Acquire) {
-            out.push("the proxy is shutting down".to_string());
+        // Shards do not count: a load balancer would drop every proxy while the other shards could be served.
+        let registry = &self.proxy.registry;
+        if registry.is_shutting_down() {
+            vec!["the proxy is shutting down".to_string()]
+        } else if registry.is_draining() && !self.is_mover {
+            vec!["the proxy is drained".to_string()]
+        } else {
+            Vec::new()
         }
-        if self.proxy.registry.is_draining() && !self.is_mover {
-            out.push("the proxy is drained".to_string());
-        }
-        let all = self.proxy.shards();
-        let mut shards: Vec<_> = all.iter().collect();
-        shards.sort_by_key(|(name, _)| name.as_str());
-        for (name, shard) in shards {
-            if shard.health.answers() != Answers::Yes {
-                out.push(format!("shard {name}: {}", shard.health.detail().error));
-            }
-        }
-        out
     }
 
     fn metrics(&self) -> String {
@@ -55,8 +49,36 @@ impl admin::Status for ProxyStatus {
         self.proxy.metrics.encode(&mut page);
         self.proxy_gauges.encode(&self.proxy, &mut page);
         self.cluster_gauges.encode(&self.cluster, &mut page);
+        encode_tasks(&mut page);
         // Writing to a String cannot fail.
         let _ = encode_eof(&mut page);
         page
     }
+}
+
+/// Adds the metrics of the background tasks.
+fn encode_tasks(page: &mut String) {
+    let restarts = Family::<_, Counter>::default();
+    let last_success = Family::<_, Gauge>::default();
+    for (name, task) in supervisor::tasks() {
+        let labels = [("task", name)];
+        restarts.get_or_create(&labels).inc_by(task.restarts);
+        let at = task
+            .last_success
+            .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        last_success
+            .get_or_create(&labels)
+            .set(at.unwrap_or_default().as_secs().cast_signed());
+    }
+    let mut registry = Registry::with_prefix("shardwright_task");
+    registry.register(
+        "restarts",
+        "Restarts of a background task after a panic",
+        restarts,
+    );
+    let help =
+        "Unix time at which a background task last completed its work; 0 before the first time";
+    registry.register("last_success_timestamp_seconds", help, last_success);
+    // Writing to a String cannot fail.
+    let _ = encode_registry(page, &registry);
 }

@@ -5,7 +5,7 @@
 mod half_open;
 mod keep;
 
-pub use keep::keep;
+pub use keep::start;
 
 use crate::owner;
 use catalog::{Catalog, Rights, RightsSet};

@@ -77,28 +77,46 @@ impl Alerts {
     }
 }
 
-/// Who hears of alerts, as far as the configuration says who that is.
+impl AlertsConfig {
+    /// Fails if a receiver's address or password file is unusable. Needs a runtime, and sends nothing.
+    pub fn check(&self) -> Result<(), String> {
+        self.receivers()
+            .try_for_each(|receivers| receivers.map(drop))
+    }
+
+    fn receivers(&self) -> impl Iterator<Item = Result<Vec<Receiver>, String>> {
+        let webhook = self.webhook.as_deref().map(Receiver::webhook);
+        let webhook = webhook.map(|w| w.map(|one| vec![one]));
+        webhook
+            .into_iter()
+            .chain(self.email.as_ref().map(Receiver::email))
+    }
+}
+
+/// The usable receivers; the others are logged.
 fn receivers(config: &AlertsConfig) -> Vec<Receiver> {
-    let webhook = config.webhook.as_deref().map(Receiver::webhook);
-    let webhook = webhook.map(|w| w.map(|one| vec![one]));
-    let email = config.email.as_ref().map(Receiver::email);
     let read = |known: Result<Vec<Receiver>, String>| {
         known.unwrap_or_else(|error| {
             tracing::error!(error, "a receiver of alerts gets none");
             Vec::new()
         })
     };
-    webhook.into_iter().chain(email).flat_map(read).collect()
+    config.receivers().flat_map(read).collect()
 }
 
-/// Looks and sends for as long as the runtime lives.
-pub async fn keep(cluster: Arc<Cluster>, config: AlertsConfig) {
+/// Starts the background tasks that evaluate and deliver alerts.
+pub fn start(cluster: Arc<Cluster>, config: AlertsConfig) {
     let receivers = receivers(&config);
+    let task = async move || evaluate(&cluster, &config, &receivers).await;
+    supervisor::spawn_local("alert_evaluation", task);
+}
+
+async fn evaluate(cluster: &Arc<Cluster>, config: &AlertsConfig, receivers: &[Receiver]) {
     let (mut look, mut outbox) = (Look::default(), Outbox::default());
     loop {
         tokio::time::sleep(Duration::from_secs(config.interval_s.max(1))).await;
         let now_ms = now_ms();
-        let found = look.at(&cluster, &config, now_ms).await;
+        let found = look.at(cluster, config, now_ms).await;
         let news = cluster.alerts.look(found, now_ms);
         for event in news.iter().filter(|e| e.until_ms.is_none()) {
             tracing::warn!(
@@ -114,7 +132,8 @@ pub async fn keep(cluster: Arc<Cluster>, config: AlertsConfig) {
         let is_silent = |e: &AlertEvent| catalog.is_silent(&e.name, &e.subject, now_ms);
         let firing = || cluster.alerts.view().firing;
         let news = outbox.take(news, firing, is_sender, is_silent);
-        for receiver in &receivers {
+        supervisor::succeeded();
+        for receiver in receivers {
             match is_sender {
                 true => receiver.tell(&news),
                 false => receiver.forget(),

@@ -69,6 +69,7 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
             .schema_drift
             .store(found.len() as u64, Ordering::Relaxed);
         known = found;
+        supervisor::succeeded();
     }
 }
 

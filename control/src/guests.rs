@@ -6,7 +6,7 @@ use crate::{Cluster, ShardConfig, drift};
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, Shard};
 use shard::account::Manager;
-use shard::health::keep_checking;
+use shard::health::start_checks;
 use shard::{HealthTiming, Login, ServerKind, ShardHandle, Timeouts};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -56,8 +56,7 @@ fn watched(
         manager: None,
         health: Arc::default(),
     };
-    let (health, own_kind) = (Arc::downgrade(&handle.health), kind.of_guest());
-    tokio::task::spawn_local(keep_checking(health, login, own_kind, checks));
+    start_checks(&handle.health, login, kind.of_guest(), checks);
     Ok(handle)
 }
 

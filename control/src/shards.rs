@@ -165,7 +165,13 @@ async fn first_kind(meta: &dyn MetaService, shards: &HashMap<String, ShardHandle
 }
 
 /// Adds shards that could not be added when the proxy started, each as soon as the cluster takes it.
-pub async fn add_later(orders: Arc<Orders>, later: Vec<ShardConfig>) {
+pub fn add_later(orders: Arc<Orders>, later: Vec<ShardConfig>) {
+    if !later.is_empty() {
+        supervisor::spawn_local("shard_join", move || add_all(orders.clone(), later.clone()));
+    }
+}
+
+async fn add_all(orders: Arc<Orders>, later: Vec<ShardConfig>) {
     for shard in later {
         let order = Order::PutShard {
             name: shard.name.clone(),
@@ -216,10 +222,7 @@ async fn watch_health(handle: &ShardHandle, kind: &ServerKind, timing: HealthTim
     health
         .check(&login, &mut None, kind, timing.down_after)
         .await;
-    // Ends with the handle, when the shard moves to another address.
-    let health = Arc::downgrade(health);
-    let checks = shard::health::keep_checking(health, login, kind.clone(), timing);
-    tokio::task::spawn_local(checks);
+    shard::health::start_checks(health, login, kind.clone(), timing);
 }
 
 /// Follows the catalog: shards that are new or have moved get a handle. Also reports to the service which
@@ -243,7 +246,7 @@ pub struct Follow {
 
 impl Follow {
     /// Runs for as long as the proxy does.
-    pub async fn run(self) {
+    pub async fn run(&self) {
         let mut news = self.cluster.meta.watch();
         loop {
             let catalog = news.borrow_and_update().clone();
@@ -266,6 +269,7 @@ impl Follow {
                 self.cluster.proxy.drain(draining);
                 let number = self.service.registered().number;
                 self.cluster.proxy.set_number(number);
+                supervisor::succeeded();
                 match tokio::time::timeout(EPOCH_REPORT, news.changed()).await {
                     Ok(Ok(())) => break,
                     Ok(Err(_)) => return,

@@ -18,11 +18,7 @@ const SEND_TIME: Duration = Duration::from_secs(5);
 const COMPLAINT_PAUSE: Duration = Duration::from_secs(60);
 
 /// Sends what comes, until nothing can come any more.
-pub async fn export(
-    mut statements: mpsc::Receiver<TracedStatement>,
-    endpoint: String,
-    proxy: String,
-) {
+pub async fn export(statements: &mut mpsc::Receiver<TracedStatement>, endpoint: &str, proxy: &str) {
     let client = match reqwest::Client::builder().timeout(SEND_TIME).build() {
         Ok(client) => client,
         Err(error) => return tracing::error!(%error, "tracing.endpoint cannot be used"),
@@ -42,8 +38,9 @@ pub async fn export(
                 Ok(0) | Err(_) => break,
             }
         }
-        let sent = client.post(&endpoint).json(&otlp(&proxy, &batch)).send();
+        let sent = client.post(endpoint).json(&otlp(proxy, &batch)).send();
         let Err(error) = sent.await.and_then(|answer| answer.error_for_status()) else {
+            supervisor::succeeded();
             continue;
         };
         lost += batch.len();

@@ -90,10 +90,12 @@ impl Visits {
     ) -> Self {
         if !drift_check.is_zero() {
             let cluster = cluster.clone();
-            tokio::task::spawn_local(async move { drift::watch(&cluster, drift_check).await });
+            let check = async move || drift::watch(&cluster, drift_check).await;
+            supervisor::spawn_local("schema_drift_check", check);
         }
-        let (ask, asked) = mpsc::channel(WAITING_MAX);
-        tokio::task::spawn_local(visit(cluster, asked));
+        let (ask, mut asked) = mpsc::channel(WAITING_MAX);
+        let serve = async move || visit(cluster.clone(), &mut asked).await;
+        supervisor::spawn_local("admin_commands", serve);
         Self {
             accounts,
             new_shards,
@@ -273,7 +275,7 @@ impl Visits {
 }
 
 /// Does what is asked, one request after the other, but imports beside them.
-async fn visit(cluster: Arc<Cluster>, mut asked: mpsc::Receiver<Ask>) {
+async fn visit(cluster: Arc<Cluster>, asked: &mut mpsc::Receiver<Ask>) {
     while let Some(request) = asked.recv().await {
         // Who asked may have gone away.
         match request {
@@ -339,6 +341,7 @@ async fn visit(cluster: Arc<Cluster>, mut asked: mpsc::Receiver<Ask>) {
                 let _ = reply.send(transactions::resolve(&cluster, &ending).await);
             }
         }
+        supervisor::succeeded();
     }
 }
 

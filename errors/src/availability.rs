@@ -47,11 +47,19 @@ area! {
     KillUnanswered { shard: String } = ER_QUERY_INTERRUPTED, Unavailable, AfterCheck:
         "Query execution was interrupted, but shard {shard} does not answer: the statement may go on there";
 
-    /// More sessions hold connections (by transactions, or by long statements) than there are.
+    /// More sessions hold connections (by transactions, or by long statements) than there are. Only the
+    /// statement fails: an open transaction stays open.
     PoolExhausted { shard: String, max: usize, waited_ms: u64, waiting: usize }
         = ER_CON_COUNT_ERROR, Unavailable, Later:
         "all {max} connections of this worker to shard {shard} are in use, and none became free within \
-         {waited_ms} ms (pool.wait_ms); {waiting} statements are waiting";
+         {waited_ms} ms (pool.wait_ms); {waiting} statements are waiting. Shorten transactions, or raise \
+         max_connections on the shard (and pool.connections_per_shard, if it is set)";
+
+    /// Other clients of the server, or proxies with a fixed `pool.connections_per_shard`, use all its
+    /// connections. Only the statement fails: an open transaction stays open.
+    ServerFull { shard: String } = ER_CON_COUNT_ERROR, Unavailable, Later:
+        "Too many connections on shard {shard}. Raise max_connections there, or lower \
+         pool.connections_per_shard";
 
     /// Other sessions of the same user hold them, by transactions or by long statements.
     UserShareExhausted { user: String, shard: String, max: usize }

@@ -120,7 +120,8 @@ impl MetaNode {
             heard: Mutex::new(Instant::now()),
             stopping: watch::Sender::new(false),
         }));
-        tokio::spawn(node.clone().watch_leases());
+        let watcher = node.clone();
+        supervisor::spawn("lease_expiry", move || watcher.clone().watch_leases());
         Ok(node)
     }
 
@@ -414,6 +415,7 @@ impl MetaNode {
                 )
             });
             let overdue = self.leases().overdue(&registered, Instant::now(), silence);
+            supervisor::succeeded();
             for incarnation in overdue {
                 let why = format!("silent for more than {} ms", silence.as_millis());
                 let fence = Change::Fence(Fence::new(incarnation, why));

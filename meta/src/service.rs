@@ -44,6 +44,22 @@ impl Default for MetaConfig {
     }
 }
 
+impl MetaConfig {
+    /// Fails if the token or the certificate authority for `endpoints` cannot be read.
+    pub fn check(&self) -> Result<(), String> {
+        if !self.endpoints.is_empty() {
+            self.token()?;
+            self.tls_ca.as_deref().map(tls::trusting).transpose()?;
+        }
+        Ok(())
+    }
+
+    fn token(&self) -> Result<String, String> {
+        let file = self.token_file.as_ref();
+        token::read(file.ok_or("meta.endpoints needs meta.token_file, the cluster's token")?)
+    }
+}
+
 /// The service that a proxy uses: inside this process, or elsewhere.
 pub enum Service {
     /// The only node, here, and this proxy's incarnation.
@@ -66,14 +82,12 @@ impl Service {
             let node = node.map_err(|e| e.to_string())?;
             return Ok(Service::Embedded(node, Cell::new(0)));
         }
-        let file = config.token_file.as_ref();
-        let file = file.ok_or("meta.endpoints needs meta.token_file, the cluster's token")?;
         let tls = config.tls_ca.as_deref().map(tls::trusting).transpose()?;
         let dir = &config.dir;
         std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
         let remote = RemoteMeta::start(RemoteConfig {
             endpoints: config.endpoints.clone(),
-            token: token::read(file)?,
+            token: config.token()?,
             tls,
             cache: Some(dir.join("catalog.cache")),
             name: config.name.clone().unwrap_or_else(|| clients.to_string()),

@@ -13,7 +13,7 @@ mod statistics;
 
 pub use commits::{CommitsAsked, HoldCommits, ReleaseCommits};
 pub use contenders::{BranchConnection, Contender, ContendersAsked, GiveWay};
-pub use counters::{Counters, CountersAsked, POOL_STATES};
+pub use counters::{Counters, CountersAsked, FAILING_TASK, POOL_STATES};
 pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesAsked, TableBits};
 pub use kill::{KillAsked, Killed};
 pub use log::{LogAsked, Logged};

@@ -136,7 +136,11 @@ impl Peers {
         let mut listener = self.0.listener.lock();
         let listener = listener.as_mut().ok().and_then(|l| l.take());
         if let Some(listener) = listener {
-            self.0.home.spawn(server::serve(self.0.clone(), listener));
+            let (inner, listener) = (self.0.clone(), Arc::new(listener));
+            let _runtime = self.0.home.enter();
+            supervisor::spawn("peer_listener", move || {
+                server::serve(inner.clone(), listener.clone())
+            });
         }
     }
 

@@ -58,7 +58,7 @@ pub(crate) enum Reply<A> {
 }
 
 /// Serves until the process ends.
-pub(crate) async fn serve(inner: Arc<Inner>, listener: TcpListener) {
+pub(crate) async fn serve(inner: Arc<Inner>, listener: Arc<TcpListener>) {
     let config = match trust::server(&inner.identity) {
         Ok(config) => config,
         Err(error) => return tracing::error!(%error, "the port for other proxies is closed"),
@@ -81,6 +81,7 @@ pub(crate) async fn serve(inner: Arc<Inner>, listener: TcpListener) {
                     known.clone(),
                 );
                 tokio::spawn(served);
+                supervisor::succeeded();
             }
             Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
         }

@@ -27,6 +27,8 @@ pub struct ProxyConfig {
     /// Bytes of statements and long data that come in, beyond 64 KiB a session, of all clients together; what
     /// compressed ones come to is counted before it is unpacked.
     pub client_buffers_bytes: usize,
+    /// How long open transactions and running statements may take to finish after SIGTERM.
+    pub drain_timeout_ms: u64,
     /// Time for a client to log in.
     pub handshake_timeout_ms: u64,
     /// A client that sends nothing for this long is disconnected (wait_timeout).
@@ -73,6 +75,7 @@ impl Default for ProxyConfig {
             max_allowed_packet_bytes: 64 << 20,
             connections_per_user_max: 0,
             client_buffers_bytes: 1 << 30,
+            drain_timeout_ms: 20_000,
             handshake_timeout_ms: 10_000,
             idle_timeout_s: 28_800,
             write_timeout_s: 60,
@@ -97,8 +100,9 @@ impl Default for ProxyConfig {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PoolConfig {
-    /// Connections to each shard, of all workers together.
-    pub connections_per_shard: usize,
+    /// Connections to each shard, of all workers together. By default, this proxy's share of the server's
+    /// `max_connections`.
+    pub connections_per_shard: Option<usize>,
     /// How many of them the sessions of one user may hold for transactions, pinned state and running
     /// statements, in percent. Pipelines are for all.
     pub connections_per_user_percent: usize,
@@ -200,7 +204,7 @@ impl PoolConfig {
 impl Default for PoolConfig {
     fn default() -> Self {
         Self {
-            connections_per_shard: 64,
+            connections_per_shard: None,
             connections_per_user_percent: 100,
             waiters_max: 100_000,
             wait_ms: 10_000,

@@ -45,6 +45,7 @@ pub(crate) async fn watch(worker: Rc<Worker>) {
             has_warned: false,
         };
         while let Next::Look(pause) = detector.look().await {
+            supervisor::succeeded();
             tokio::time::sleep(AGAIN.min(pause)).await;
             // Who has just become slow may have closed a circle.
             let _ = tokio::time::timeout(pause.saturating_sub(AGAIN), slow.notified()).await;

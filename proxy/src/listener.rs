@@ -91,7 +91,10 @@ async fn serve(
     worker.clone().start_tasks(HOUSEKEEPING);
     worker.clone().answer(questions);
     if index == 0 {
-        tokio::task::spawn_local(deadlocks::watch(worker.clone()));
+        let worker = worker.clone();
+        supervisor::spawn_local("deadlock_detection", move || {
+            deadlocks::watch(worker.clone())
+        });
     }
     let mut last_error_logged = std::time::Instant::now();
     loop {

@@ -17,7 +17,7 @@ use schema::size::KnownSizes;
 use shard::health::Detail;
 use shard::{ShardDirectory, ShardMap};
 use sql::Flavor;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, mpsc};
 use txn::TransactionConfig;
@@ -37,6 +37,8 @@ pub struct Shared {
     pub(crate) buffers: Arc<BufferBudget>,
     /// Threads that serve clients.
     pub workers: usize,
+    /// Proxies that serve clients, this one among them.
+    pub(crate) proxies: AtomicUsize,
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
     /// The shards, which change when one is added or moves to another address.

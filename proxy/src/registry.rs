@@ -29,9 +29,10 @@ pub struct Registry {
     started: Instant,
     /// Sessions so far.
     pub accepted: AtomicU64,
-    /// Set when the proxy shuts down.
+    /// Set when the workers are to stop.
     pub closing: AtomicBool,
     draining: AtomicBool,
+    shutting_down: AtomicBool,
 }
 
 impl Registry {
@@ -45,6 +46,7 @@ impl Registry {
             accepted: AtomicU64::new(0),
             closing: AtomicBool::new(false),
             draining: AtomicBool::new(false),
+            shutting_down: AtomicBool::new(false),
         })
     }
 
@@ -117,6 +119,7 @@ impl Registry {
 
     /// Ends all sessions.
     pub(crate) fn kill_all(&self) {
+        self.begin_shutdown();
         self.closing.store(true, Ordering::Release);
         for s in self.sessions().by_id.values() {
             s.kill(Kill::Connection);
@@ -125,18 +128,24 @@ impl Registry {
 
     /// True if no new session is let in.
     pub fn is_draining(&self) -> bool {
-        self.draining.load(Ordering::Acquire)
+        self.draining.load(Ordering::Acquire) || self.is_shutting_down()
     }
 
-    /// Lets no new session in, and ends those that neither run a statement nor are in a transaction; or
-    /// goes back to normal. Called again and again while it lasts.
+    /// True from the start of a shutdown on.
+    pub fn is_shutting_down(&self) -> bool {
+        self.shutting_down.load(Ordering::Acquire)
+    }
+
+    /// Drains for good.
+    pub(crate) fn begin_shutdown(&self) {
+        self.shutting_down.store(true, Ordering::Release);
+        self.sessions().by_id.values().for_each(|s| s.wake());
+    }
+
+    /// Starts or stops draining: no new session is let in, and each closes itself between two transactions.
     pub fn drain(&self, draining: bool) {
-        self.draining.store(draining, Ordering::Release);
-        if !draining {
-            return;
-        }
-        for s in self.sessions().by_id.values().filter(|s| !s.is_busy()) {
-            s.kill(Kill::Connection);
+        if !self.draining.swap(draining, Ordering::AcqRel) && draining {
+            self.sessions().by_id.values().for_each(|s| s.wake());
         }
     }
 

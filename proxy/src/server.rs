@@ -26,6 +26,8 @@ use txn::TransactionConfig;
 
 /// Stack of a worker thread; the SQL parser recurses.
 const WORKER_STACK_BYTES: usize = 8 << 20;
+const DRAIN_POLL: Duration = Duration::from_millis(20);
+const WORKER_POLL: Duration = Duration::from_secs(1);
 
 /// The parts that a proxy is made of.
 pub struct Parts {
@@ -69,7 +71,7 @@ fn workers(config: &ProxyConfig) -> usize {
 }
 
 /// Refuses what anybody on a network could read, or log in to.
-fn check_exposure(listen: SocketAddr, has_tls: bool, users: &Users) -> Result<(), StartError> {
+pub fn check_exposure(listen: SocketAddr, has_tls: bool, users: &Users) -> Result<(), StartError> {
     match listen.ip().is_loopback() {
         true => Ok(()),
         false if !has_tls => Err(StartError::NoTls(listen)),
@@ -120,6 +122,7 @@ impl Proxy {
             config,
             pool,
             workers,
+            proxies: 1.into(),
             transactions,
             recovery: Arc::default(),
             commits: Arc::default(),
@@ -161,6 +164,38 @@ impl Proxy {
             address,
             threads,
         })
+    }
+
+    /// Returns when a worker thread has ended although the proxy runs.
+    pub async fn worker_died(&self) {
+        while !self.threads.iter().any(|thread| thread.is_finished()) {
+            tokio::time::sleep(WORKER_POLL).await;
+        }
+    }
+
+    /// Refuses new clients and closes each session once it is outside of a transaction. Returns when all are
+    /// closed, or after `proxy.drain_timeout_ms`.
+    pub async fn drain(&self) {
+        let Shared {
+            registry,
+            recovery,
+            config,
+            ..
+        } = &*self.shared;
+        registry.begin_shutdown();
+        let drained = async {
+            while registry.count() > 0 || !recovery.finished.is_idle() {
+                tokio::time::sleep(DRAIN_POLL).await;
+            }
+        };
+        let limit = Duration::from_millis(config.drain_timeout_ms);
+        if tokio::time::timeout(limit, drained).await.is_err() {
+            let sessions = registry.count();
+            tracing::warn!(
+                sessions,
+                "proxy.drain_timeout_ms is over; killing the remaining sessions"
+            );
+        }
     }
 
     /// Ends all sessions and waits for the workers, at most `grace`.

@@ -203,6 +203,7 @@ impl Statistics {
             );
             let (totals, sessions) = (self.totals(), registry.count() as u64);
             lock(&self.history).note(at_s, totals, sessions);
+            supervisor::succeeded();
         }
     }
 }

@@ -157,18 +157,22 @@ impl Worker {
     /// Follows the catalog and looks after the pools, for as long as the runtime lives.
     pub(crate) fn start_tasks(self: Rc<Self>, interval: Duration) {
         let worker = self.clone();
-        tokio::task::spawn_local(async move {
+        supervisor::spawn_local("worker_catalog", async move || {
             let mut news = worker.shared.meta.watch();
+            // The catalog may have changed before this task started.
+            news.mark_changed();
             while news.changed().await.is_ok() {
                 let catalog = news.borrow_and_update().clone();
                 worker.set_catalog(catalog);
+                supervisor::succeeded();
             }
         });
         let worker = self;
-        tokio::task::spawn_local(async move {
+        supervisor::spawn_local("worker_housekeeping", async move || {
             loop {
                 tokio::time::sleep(interval).await;
                 worker.housekeeping();
+                supervisor::succeeded();
             }
         });
     }

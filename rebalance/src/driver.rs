@@ -37,11 +37,20 @@ pub struct Rebalancer {
 }
 
 impl Rebalancer {
-    /// Runs for as long as the proxy does.
-    pub async fn run(self) {
-        let mut running: BTreeMap<JobId, (u64, JoinHandle<()>)> = BTreeMap::new();
+    /// Starts the background task that takes over and runs resharding jobs.
+    pub fn start(self) {
+        // These survive a restart of the task, so that no job runs twice.
+        let (mut running, copying) = (BTreeMap::new(), Arc::new(Semaphore::new(COPYING_MAX)));
+        let task = async move || self.schedule(&mut running, &copying).await;
+        supervisor::spawn_local("reshard_scheduler", task);
+    }
+
+    async fn schedule(
+        &self,
+        running: &mut BTreeMap<JobId, (u64, JoinHandle<()>)>,
+        copying: &Arc<Semaphore>,
+    ) {
         let mut news = self.meta.watch();
-        let copying = Arc::new(Semaphore::new(COPYING_MAX));
         loop {
             let me = (self.incarnation)();
             let catalog = news.borrow_and_update().clone();
@@ -59,9 +68,11 @@ impl Rebalancer {
                 if reshard.driver != me && !self.take_over(*id, reshard.driver, me).await {
                     continue;
                 }
-                let task = tokio::task::spawn_local(self.job(*id, me, copying.clone()));
+                let task =
+                    supervisor::spawn_local("reshard_job", self.job(*id, me, copying.clone()));
                 running.insert(*id, (me, task));
             }
+            supervisor::succeeded();
             let _ = tokio::time::timeout(LOOK, news.changed()).await;
         }
     }
@@ -91,12 +102,7 @@ impl Rebalancer {
         self.meta.propose(command, None).await.is_ok()
     }
 
-    fn job(
-        &self,
-        job: JobId,
-        driver: u64,
-        copying: Arc<Semaphore>,
-    ) -> impl Future<Output = ()> + use<> {
+    fn job(&self, job: JobId, driver: u64, copying: Arc<Semaphore>) -> impl AsyncFnMut() + use<> {
         let report = Rc::new(Reporter::new(self.meta.clone(), job));
         let cx = Context {
             servers: Servers {
@@ -110,12 +116,13 @@ impl Rebalancer {
             report: report.clone(),
             copying,
         };
-        async move {
+        async move || {
             while let Err(trouble) = run(cx.clone()).await {
                 tracing::warn!(job = job.0, %trouble, "a redistribution goes on in a moment");
                 report.trouble(&trouble).await;
                 tokio::time::sleep(RETRY).await;
             }
+            supervisor::succeeded();
         }
     }
 }

@@ -48,7 +48,9 @@ const ALIKE: [&str; 5] = [
 ];
 
 /// Further ones that are asked for.
-const OTHERS: [&str; 5] = [
+const OTHERS: [&str; 7] = [
+    "max_connections",
+    "max_prepared_stmt_count",
     "innodb_rollback_on_timeout",
     "auto_increment_increment",
     "auto_increment_offset",
@@ -138,6 +140,18 @@ impl ServerDefaults {
     /// True if lower_case_table_names is 1.
     pub fn has_lower_case_names(&self) -> bool {
         self.get("lower_case_table_names") == "1"
+    }
+
+    /// max_connections; the servers' default before one has responded.
+    pub fn max_connections(&self) -> usize {
+        self.get("max_connections").parse().unwrap_or(151)
+    }
+
+    /// max_prepared_stmt_count; the servers' default before one has responded.
+    pub fn max_prepared(&self) -> u64 {
+        self.get("max_prepared_stmt_count")
+            .parse()
+            .unwrap_or(16_382)
     }
 
     /// max_sort_length.

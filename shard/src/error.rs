@@ -18,3 +18,14 @@ pub enum ShardError {
         err: ErrPacket,
     },
 }
+
+impl ShardError {
+    /// True if no connection was free. Nothing was sent, and the shard is healthy.
+    pub fn is_exhaustion(&self) -> bool {
+        use AvailabilityError::{PoolExhausted, ServerFull, UserShareExhausted};
+        matches!(
+            self,
+            Self::Unusable(PoolExhausted { .. } | ServerFull { .. } | UserShareExhausted { .. })
+        )
+    }
+}

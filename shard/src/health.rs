@@ -17,6 +17,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
+/// Share of max_prepared_stmt_count from which cached statements are evicted.
+const EVICT_FROM_PERCENT: u64 = 75;
+
 /// When an instance is checked, and what follows.
 #[derive(Debug, Clone, Copy)]
 pub struct HealthTiming {
@@ -56,6 +59,7 @@ pub struct InstanceHealth {
     /// Of that what every wait asks for.
     down: AtomicBool,
     check_us: AtomicU64,
+    evictions: AtomicU64,
     detail: Mutex<Detail>,
 }
 
@@ -74,6 +78,8 @@ pub struct Detail {
     pub has_replicas: bool,
     /// The GTIDs that the server had logged; empty if it logs none.
     pub gtids: String,
+    /// Prepared statements of all its clients.
+    prepared: u64,
     /// Why the last check failed; empty if it did not.
     pub error: String,
     /// When the first of the checks began that have failed since.
@@ -86,6 +92,7 @@ impl Default for InstanceHealth {
             answers: watch::Sender::new(Answers::Yes),
             down: AtomicBool::new(false),
             check_us: AtomicU64::new(0),
+            evictions: AtomicU64::new(0),
             detail: Mutex::default(),
         }
     }
@@ -102,7 +109,18 @@ impl InstanceHealth {
         self.down.load(Ordering::Relaxed)
     }
 
-    /// Follows how it is.
+    /// Asks every worker to close the prepared statements that it caches on this instance.
+    pub(crate) fn evict_prepared(&self) {
+        self.evictions.fetch_add(1, Ordering::Relaxed);
+        self.answers.send_modify(|_| {});
+    }
+
+    /// How often that was asked for.
+    pub(crate) fn evictions(&self) -> u64 {
+        self.evictions.load(Ordering::Relaxed)
+    }
+
+    /// Notifies of every check and every eviction.
     pub fn follow(&self) -> watch::Receiver<Answers> {
         self.answers.subscribe()
     }
@@ -181,6 +199,9 @@ impl InstanceHealth {
     }
 
     fn answered(&self, login: &Login, found: Detail) {
+        if found.prepared > found.defaults.max_prepared() * EVICT_FROM_PERCENT / 100 {
+            self.evict_prepared();
+        }
         let mut detail = self.lock();
         // One that is away for a moment comes back.
         let has_replicas = found.has_replicas || detail.has_replicas;
@@ -221,11 +242,22 @@ impl InstanceHealth {
     }
 }
 
-/// Checks an instance for as long as somebody else holds its health.
-pub async fn keep_checking(
-    health: Weak<InstanceHealth>,
+/// Checks an instance in the background, until its term ends or nobody else holds its health.
+pub fn start_checks(
+    health: &Arc<InstanceHealth>,
     login: Login,
     kind: ServerKind,
+    timing: HealthTiming,
+) {
+    let health = Arc::downgrade(health);
+    let checks = async move || keep_checking(&health, &login, &kind, timing).await;
+    supervisor::spawn_local("health_check", checks);
+}
+
+async fn keep_checking(
+    health: &Weak<InstanceHealth>,
+    login: &Login,
+    kind: &ServerKind,
     timing: HealthTiming,
 ) {
     let (mut conn, mut pause) = (None, timing.interval);
@@ -236,14 +268,20 @@ pub async fn keep_checking(
         };
         let before = health.answers();
         health
-            .check(&login, &mut conn, &kind, timing.down_after)
+            .check(login, &mut conn, kind, timing.down_after)
             .await;
+        supervisor::succeeded();
         pause = match (before, health.answers()) {
             (_, Answers::Yes) => timing.interval,
             (Answers::Yes, _) => timing.retry,
             _ => (pause * 2).min(timing.interval),
         };
     }
+}
+
+async fn prepared_count(conn: &mut ServerConn) -> Result<u64, ShardError> {
+    let count = conn.cell_of("SHOW GLOBAL STATUS LIKE 'Prepared_stmt_count'", 1);
+    Ok(count.await?.parse().unwrap_or(0))
 }
 
 async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, ShardError> {
@@ -262,6 +300,7 @@ async fn ask(login: &Login, slot: &mut Option<ServerConn>) -> Result<Detail, Sha
         defaults,
         has_replicas: has_replicas(conn).await?,
         gtids: conn.logged_gtids().await?,
+        prepared: prepared_count(conn).await?,
         greeting: conn.version.to_string(),
         ..Detail::default()
     })

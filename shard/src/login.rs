@@ -117,8 +117,12 @@ impl Login {
     fn refused(&self, err: &ErrPacket) -> ShardError {
         let why = format!("{} ({})", err.message, err.code);
         match err.code {
-            // Too many connections, host blocked: the account is not the problem.
-            1040 | 1129 | 1203 => self.unreachable(why),
+            1040 => {
+                let shard = self.shard.to_string();
+                AvailabilityError::ServerFull { shard }.into()
+            }
+            // Host blocked, max_user_connections: the account is not the problem.
+            1129 | 1203 => self.unreachable(why),
             _ => self.account_refused(why),
         }
     }

@@ -175,6 +175,15 @@ impl Pipeline {
         }
     }
 
+    /// Closes the cached statements, behind the executions that are queued.
+    pub(crate) fn evict_prepared(&self) {
+        let mut inner = self.inner.borrow_mut();
+        for id in self.prepared.borrow_mut().take_all() {
+            inner.put_close(id);
+        }
+        inner.wake();
+    }
+
     /// There is no connection: requests that wait learn why, and no more are taken.
     fn refuse(&self, error: &ShardError) {
         let mut inner = self.inner.borrow_mut();

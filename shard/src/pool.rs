@@ -27,6 +27,9 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// A pipeline without a request for this long gives its connection up where leases lack one.
 const PIPELINE_UNUSED: Duration = Duration::from_secs(1);
 
+/// Between two logins at a server that has reached max_connections.
+const SERVER_FULL_PAUSE: Duration = Duration::from_millis(250);
+
 /// Bounds of a pool.
 #[derive(Debug, Clone, Copy)]
 pub struct PoolLimits {
@@ -86,7 +89,7 @@ pub struct ShardPool {
     pub login: Login,
     /// What the checks say of the shard.
     pub health: Arc<InstanceHealth>,
-    limits: PoolLimits,
+    limits: Cell<PoolLimits>,
     fresh: Rc<Settings>,
     slots: RefCell<Slots>,
     pipelines: RefCell<Vec<Weak<Pipeline>>>,
@@ -114,7 +117,7 @@ impl ShardPool {
         Rc::new(Self {
             login,
             health,
-            limits,
+            limits: Cell::new(limits),
             fresh,
             slots: RefCell::new(Slots::new(&limits)),
             alone: Pace::default(),
@@ -126,11 +129,17 @@ impl ShardPool {
         })
     }
 
-    /// Ends what waits here when the instance counts as down, and calls `wake` for those who wait for an
-    /// answer; for as long as the pool is used.
-    pub fn follow_health(self: &Rc<Self>, wake: impl Fn() + 'static) {
+    /// Follows the instance's health checks for as long as the pool is used: takes on the current `limits`,
+    /// ends all waits when the instance is down, and evicts prepared statements. `wake` lets the sessions do
+    /// the same on their leased connections.
+    pub fn follow_health(
+        self: &Rc<Self>,
+        limits: impl Fn(&InstanceHealth) -> PoolLimits + 'static,
+        wake: impl Fn() + 'static,
+    ) {
         let (pool, mut answers) = (Rc::downgrade(self), self.health.follow());
-        tokio::task::spawn_local(async move {
+        let mut eviction = self.health.evictions();
+        let follow = async move || {
             while answers.changed().await.is_ok() {
                 let Some(pool) = pool.upgrade() else {
                     return;
@@ -139,8 +148,31 @@ impl ShardPool {
                     pool.give_up();
                     wake();
                 }
+                pool.resize(limits(&pool.health));
+                if eviction != pool.health.evictions() {
+                    eviction = pool.health.evictions();
+                    pool.evict_prepared();
+                    wake();
+                }
+                supervisor::succeeded();
             }
-        });
+        };
+        supervisor::spawn_local("pool_upkeep", follow);
+    }
+
+    fn resize(self: &Rc<Self>, limits: PoolLimits) {
+        self.limits.set(limits.checked());
+        self.slots.borrow_mut().resize(&self.limits());
+        self.serve_waiters();
+    }
+
+    fn evict_prepared(&self) {
+        self.slots.borrow_mut().evict_prepared();
+        let pipelines = self.pipelines.borrow();
+        pipelines
+            .iter()
+            .filter_map(Weak::upgrade)
+            .for_each(|p| p.evict_prepared());
     }
 
     /// Nobody waits for the instance any more: neither for a connection nor in a pipeline.
@@ -170,8 +202,8 @@ impl ShardPool {
     }
 
     /// The bounds, as they are kept.
-    pub fn limits(&self) -> &PoolLimits {
-        &self.limits
+    pub fn limits(&self) -> PoolLimits {
+        self.limits.get()
     }
 
     /// False if a lease would have to wait for another to end.
@@ -226,7 +258,7 @@ impl ShardPool {
         class: ConnClass,
         earlier: Option<Box<ServerConn>>,
     ) -> Result<ServerConn, ShardError> {
-        let (fresh, prepared_max) = (self.fresh.clone(), self.limits.prepared_max);
+        let (fresh, prepared_max) = (self.fresh.clone(), self.limits().prepared_max);
         let (account, started) = (class.account, Instant::now());
         let login = self.login.with_account(account);
         let fits = |c: &ServerConn| class == ConnClass { account, ..c.class } && !c.is_stale();
@@ -239,7 +271,18 @@ impl ShardPool {
                 return moved;
             }
         }
-        ServerConn::connect(&login, class, fresh, prepared_max).await
+        loop {
+            let conn = ServerConn::connect(&login, class, fresh.clone(), prepared_max).await;
+            // Other proxies shrink their pools within seconds when this one is new.
+            let is_full = matches!(
+                conn,
+                Err(ShardError::Unusable(AvailabilityError::ServerFull { .. }))
+            );
+            if !is_full || started.elapsed() >= self.limits().wait {
+                return conn;
+            }
+            tokio::time::sleep(SERVER_FULL_PAUSE).await;
+        }
     }
 
     async fn wait(
@@ -253,7 +296,7 @@ impl ShardPool {
             // Then one alone waits, and is served first when there is hope again.
             let (waiters_max, since) = match self.stuck_since.get() {
                 Some(since) => (1, since),
-                None => (self.limits.waiters_max, started),
+                None => (self.limits().waiters_max, started),
             };
             if purpose == Purpose::Exclusive && slots.has_many_waiters(waiters_max) {
                 return Err(self.exhausted(since, slots.waiting()));
@@ -262,7 +305,7 @@ impl ShardPool {
         };
         self.look_after_waiters();
         self.waits.set(self.waits.get() + 1);
-        match tokio::time::timeout(self.limits.wait, receiver).await {
+        match tokio::time::timeout(self.limits().wait, receiver).await {
             Ok(Ok(lease)) => Ok(lease),
             // The instance went down, or the time is over.
             _ => {
@@ -307,7 +350,7 @@ impl ShardPool {
             .filter(|p| !p.is_closed());
         let mut open: Vec<_> = open.collect();
         open.sort_by_key(|p| std::cmp::Reverse(p.last_use()));
-        let further = open.iter().skip(self.limits.pipelines_reserved);
+        let further = open.iter().skip(self.limits().pipelines_reserved);
         let unused =
             further.filter(|p| p.depth() == 0 && p.last_use().elapsed() >= PIPELINE_UNUSED);
         unused.for_each(|p| p.close());
@@ -316,7 +359,7 @@ impl ShardPool {
     fn exhausted(&self, started: Instant, waiting: usize) -> ShardError {
         AvailabilityError::PoolExhausted {
             shard: self.login.shard.to_string(),
-            max: self.limits.connections_max,
+            max: self.limits().connections_max,
             waited_ms: started.elapsed().as_millis() as u64,
             waiting,
         }
@@ -350,7 +393,7 @@ impl ShardPool {
 
     /// Closes connections that were idle too long.
     pub fn close_idle(&self) {
-        self.slots.borrow_mut().close_idle(self.limits.idle);
+        self.slots.borrow_mut().close_idle(self.limits().idle);
     }
 
     /// Connections and waiters now.

@@ -1,4 +1,7 @@
 //! Statements prepared on one server connection: by the proxy's number, oldest use out first.
+//!
+//! The caches of all connections and proxies count against the server's `max_prepared_stmt_count`. When that
+//! is nearly reached, an eviction empties them; statements in use are prepared again on their next execution.
 
 use hashbrown::HashMap;
 use std::collections::VecDeque;
@@ -15,6 +18,8 @@ pub struct PreparedStatements {
     uses: VecDeque<(StatementKey, u64)>,
     clock: u64,
     max: usize,
+    /// The last eviction that this cache has followed.
+    eviction: u64,
 }
 
 impl PreparedStatements {
@@ -24,6 +29,7 @@ impl PreparedStatements {
             ids: HashMap::new(),
             uses: VecDeque::new(),
             clock: 0,
+            eviction: 0,
             max: max.max(1),
         }
     }
@@ -63,10 +69,15 @@ impl PreparedStatements {
         self.ids.drain().map(|(_, (id, _))| id).collect()
     }
 
-    /// Forgets everything (the server connection was reset).
-    pub fn clear(&mut self) {
-        self.ids.clear();
-        self.uses.clear();
+    /// Notes the number of the instance's last eviction; true if it is new to this cache.
+    pub(crate) fn note_eviction(&mut self, eviction: u64) -> bool {
+        std::mem::replace(&mut self.eviction, eviction) != eviction
+    }
+
+    /// Takes a statement out of the cache; the caller closes it.
+    pub fn take(&mut self, key: StatementKey) -> Option<u32> {
+        self.uses.retain(|(used, _)| *used != key);
+        self.ids.remove(&key).map(|(id, _)| id)
     }
 
     /// Statements prepared now.

@@ -238,9 +238,6 @@ fn start_one(
             "--sync-binlog=1",
             "--expire-logs-days=1",
             "--plugin-load-add=disks",
-            "--max-connections=1000",
-            "--max-prepared-stmt-count=200000",
-            "--max-allowed-packet=1073741824",
             "--innodb-buffer-pool-size=256M",
             REDO_LOG,
         ])

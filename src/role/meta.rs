@@ -23,8 +23,9 @@ pub(crate) fn run(args: &MetaArgs) -> Result<(), String> {
     };
     let until_stdin_closes = args.until_stdin_closes;
     meta::run::run(config, async move {
+        let mut signals = super::Signals::install()?;
         tokio::select! {
-            done = super::wait_for_signal() => done,
+            () = signals.termination() => Ok(()),
             () = super::stdin_closed(), if until_stdin_closes => Ok(()),
         }
     })

@@ -2,7 +2,7 @@
 
 use crate::cli::ProxyArgs;
 use crate::config::{AdminConfig, Config};
-use crate::role::mover;
+use crate::role::{Signals, mover};
 use crate::status::ProxyStatus;
 use ::proxy::users::Users;
 use ::proxy::{LogLevels, Observing, Parts, Proxy, Shared, StartsReshards, Traces};
@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use txn::driver::Recovering;
 
-/// How long sessions may take to end at shutdown.
+/// How long sessions may take to close once they are killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a start waits for the address of a process that is ending.
@@ -34,22 +34,40 @@ const PREDECESSOR_TIME: Duration = Duration::from_secs(3);
 
 /// Runs the proxy until a signal ends it.
 pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<(), String> {
+    preflight(&config)?;
     if args.check {
-        println!("{}: ok", args.config.display());
+        // A running proxy only logs this: alerts are no reason to refuse clients.
+        runtime()?.block_on(async { config.alerts.check() })?;
+        crate::cli::say(&format!("{}: ok", args.config.display()));
         return Ok(());
     }
     let (runtime, is_mover) = (runtime()?, config.is_mover);
     runtime.block_on(async {
-        let proxy = start(config, None).await?;
+        let mut signals = Signals::install()?;
+        let mut proxy = tokio::select! {
+            proxy = start(config, None) => proxy?,
+            () = signals.termination() => return Ok(()),
+        };
         match is_mover {
             true => tracing::info!("ready to move rows"),
             false => tracing::info!(address = %proxy.address, "ready for clients"),
         }
-        super::wait_for_signal().await?;
-        tracing::info!("shutting down");
-        proxy.stop(SHUTDOWN_GRACE).await;
-        Ok(())
+        let served = proxy.serve_until(&mut signals).await;
+        proxy.stop().await;
+        served
     })
+}
+
+/// Reads every file that the configuration names and checks what a start would, without using the network.
+fn preflight(config: &Config) -> Result<(), String> {
+    let tls = client_tls(config, None)?;
+    let users = Users::new(&config.users).map_err(|e| e.to_string())?;
+    proxy::check_exposure(config.proxy.listen, tls.is_some(), &users).map_err(|e| e.to_string())?;
+    admin_port(&config.admin)?;
+    for shard in config.shards.iter().chain(&config.new_shards) {
+        shard.strongest(config.pool.timeouts())?;
+    }
+    config.meta.check()
 }
 
 /// The runtime of everything but statements.
@@ -87,12 +105,31 @@ pub(crate) struct Running {
     pub(crate) address: SocketAddr,
     proxy: Proxy,
     service: Rc<Service>,
+    admin: tokio::task::JoinHandle<()>,
 }
 
 impl Running {
-    /// Ends all sessions, waits for the workers, at most `grace`, and leaves the service.
-    pub(crate) async fn stop(self, grace: Duration) {
-        self.proxy.stop(grace);
+    /// Serves until SIGTERM or Ctrl-C, then drains; a second signal cuts that short. Fails if a listener has
+    /// died, so that the service manager restarts the process.
+    pub(crate) async fn serve_until(&mut self, signals: &mut Signals) -> Result<(), String> {
+        tokio::select! {
+            () = signals.termination() => {}
+            () = self.proxy.worker_died() => return Err("a worker thread has died; see the log".into()),
+            _ = &mut self.admin => return Err("the admin listener has died; see the log".into()),
+        }
+        tracing::info!(
+            "shutting down when open transactions have finished; signal again to roll them back"
+        );
+        tokio::select! {
+            () = self.proxy.drain() => {}
+            () = signals.termination() => {}
+        }
+        Ok(())
+    }
+
+    /// Kills the remaining sessions, waits for the workers, and leaves the service.
+    pub(crate) async fn stop(self) {
+        self.proxy.stop(SHUTDOWN_GRACE);
         self.service.leave().await;
     }
 }
@@ -215,20 +252,20 @@ async fn serve(
         new_shards: config.new_shards,
     };
     start_tasks(&proxy.shared, service.clone(), config.is_mover);
-    tokio::task::spawn_local(follow.run());
-    tokio::task::spawn_local(alerts::keep(cluster.clone(), config.alerts));
-    tokio::task::spawn_local(accounts::keep(cluster.clone(), service.clone(), own));
+    supervisor::spawn_local("shard_directory", async move || follow.run().await);
+    alerts::start(cluster.clone(), config.alerts);
+    accounts::start(cluster.clone(), service.clone(), own);
     let status = Arc::new(ProxyStatus::new(
         proxy.shared.clone(),
         cluster,
         config.is_mover,
     ));
     let orders = Arc::new(orders);
-    tokio::task::spawn_local(shards::add_later(orders.clone(), later));
+    shards::add_later(orders.clone(), later);
     // It is set here alone.
     let _ = proxy.shared.reshards.set(Arc::new(BySql(orders.clone())));
-    tokio::spawn(admin::serve(listener, status, orders, port));
     Ok(Running {
+        admin: tokio::spawn(admin::serve(listener, status, orders, port)),
         address: proxy.address,
         proxy,
         service,
@@ -300,9 +337,12 @@ fn client_tls(
 }
 
 /// What a proxy does beside its statements.
-fn start_tasks(proxy: &Shared, service: Rc<Service>, is_mover: bool) {
-    let history = proxy.statistics.clone();
-    tokio::task::spawn_local(history.keep_history(proxy.registry.clone()));
+fn start_tasks(proxy: &Arc<Shared>, service: Rc<Service>, is_mover: bool) {
+    let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
+    let history = move || statistics.clone().keep_history(registry.clone());
+    supervisor::spawn_local("load_history", history);
+    let shared = proxy.clone();
+    supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
     look_after_shards(proxy, service, is_mover);
 }
 
@@ -319,8 +359,10 @@ fn observing(config: &Config, clients: SocketAddr) -> Observing {
 /// Where traced statements go, if there is a collector.
 fn traces(config: &TracingConfig, clients: SocketAddr) -> Option<Traces> {
     let endpoint = config.endpoint.clone()?;
-    let (sender, statements) = tokio::sync::mpsc::channel(traces::WAITING_MAX);
-    tokio::task::spawn_local(traces::export(statements, endpoint, clients.to_string()));
+    let (sender, mut statements) = tokio::sync::mpsc::channel(traces::WAITING_MAX);
+    let export =
+        async move || traces::export(&mut statements, &endpoint, &clients.to_string()).await;
+    supervisor::spawn_local("trace_export", export);
     Some(Traces::new(sender, config.one_in))
 }
 
@@ -340,8 +382,8 @@ fn look_after_shards(proxy: &Shared, service: Rc<Service>, is_mover: bool) {
         incarnation: Box::new(move || service.registered().incarnation),
         is_mover,
     };
-    tokio::task::spawn_local(recovery.run());
-    tokio::task::spawn_local(rebalancer.run());
+    recovery.start();
+    rebalancer.start();
 }
 
 async fn admin_listener(address: SocketAddr) -> Result<tokio::net::TcpListener, String> {

@@ -5,21 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
 
 /// Package folders by layer. A package may depend on lower layers, and on these of its own.
-const LAYERS: [(&str, u8, &[&str]); 21] = [
+const LAYERS: [(&str, u8, &[&str]); 22] = [
     ("wire", 0, &[]),
     ("errors", 0, &[]),
     ("router/sql", 0, &[]),
     ("meta/catalog", 0, &[]),
     ("admin/types", 0, &["catalog", "stats"]),
     ("stats", 0, &[]),
+    ("stats/supervisor", 1, &[]),
     ("tls", 1, &[]),
     ("router", 1, &[]),
-    ("shard", 1, &[]),
+    ("shard", 1, &["supervisor"]),
     ("schema", 1, &["router", "shard"]),
     ("port", 1, &[]),
-    ("peers", 1, &["meta-client"]),
-    ("meta/client", 1, &[]),
-    ("meta", 1, &["meta-client", "port", "tls"]),
+    ("peers", 1, &["meta-client", "supervisor"]),
+    ("meta/client", 1, &["supervisor"]),
+    ("meta", 1, &["meta-client", "port", "supervisor", "tls"]),
     ("txn", 2, &[]),
     ("rebalance", 2, &["txn"]),
     ("control", 2, &["rebalance", "txn"]),
@@ -33,11 +34,12 @@ const LAYERS: [(&str, u8, &[&str]); 21] = [
 const NOT_IN_LEAVES: [&str; 6] = ["tokio", "socket2", "tracing", "rand", "axum", "libc"];
 
 /// All that shardctl may have of the workspace: a client links none of the server.
-const OF_SHARDCTL: [&str; 6] = [
+const OF_SHARDCTL: [&str; 7] = [
     "admin-types",
     "catalog",
     "meta-client",
     "stats",
+    "supervisor",
     "tls",
     "wire",
 ];

@@ -107,11 +107,20 @@ pub struct Recovering {
 struct Conns(BTreeMap<ShardId, ServerConn>, ProvisionalBranches);
 
 impl Recovering {
-    /// Runs for as long as the proxy does.
-    pub async fn run(self) {
-        let kept = self.config.images_kept();
-        let forget = self.board.finished.run(&self.shards, &*self.meta, kept);
-        tokio::join!(self.recover(), forget);
+    /// Starts the background tasks that resolve in-doubt transactions and purge undo logs.
+    pub fn start(self) {
+        let this = Rc::new(self);
+        let recovery = this.clone();
+        supervisor::spawn_local("transaction_recovery", async move || {
+            recovery.recover().await
+        });
+        supervisor::spawn_local("undo_log_purge", async move || {
+            let kept = this.config.images_kept();
+            this.board
+                .finished
+                .run(&this.shards, &*this.meta, kept)
+                .await;
+        });
     }
 
     async fn recover(&self) {
@@ -155,6 +164,9 @@ impl Recovering {
             let oldest = in_doubt.oldest(began.elapsed());
             let oldest = oldest.as_millis() as u64;
             self.board.oldest_ms.store(oldest, Ordering::Relaxed);
+            if all_listed {
+                supervisor::succeeded();
+            }
             if let Some(clocks) = clocks.filter(|_| all_listed) {
                 self.forget(&catalog, &mut conns, &in_doubt, clocks).await;
                 forgot = Instant::now();

@@ -33,7 +33,10 @@ pub(super) async fn watch(cluster: Arc<Cluster>, own: Rc<OwnAccounts>, shard: St
             Err(error) => Err(error),
         };
         match searched {
-            Ok(search) => kept = search.map(|search| (login, search)),
+            Ok(search) => {
+                kept = search.map(|search| (login, search));
+                supervisor::succeeded();
+            }
             Err(error) => tracing::debug!(shard, %error, "half-open connections were not searched"),
         }
     }

@@ -13,20 +13,30 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 
 /// How often the shards are searched for accounts that are missing or left over.
 const CLEAN_EVERY: Duration = Duration::from_secs(5);
 /// How often the own incarnation is compared with that of the accounts.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Runs for as long as the proxy does.
-pub async fn keep(cluster: Arc<Cluster>, service: Rc<Service>, own: Rc<OwnAccounts>) {
+/// Starts the background task.
+pub fn start(cluster: Arc<Cluster>, service: Rc<Service>, own: Rc<OwnAccounts>) {
+    let mut watches = HashMap::new();
+    let task = async move || keep(cluster.clone(), &service, own.clone(), &mut watches).await;
+    supervisor::spawn_local("shard_accounts", task);
+}
+
+async fn keep(
+    cluster: Arc<Cluster>,
+    service: &Service,
+    own: Rc<OwnAccounts>,
+    watches: &mut HashMap<String, JoinHandle<()>>,
+) {
     let mut cleaned = Instant::now();
     let definers = Rc::new(Definers::default());
-    let mut watches = HashMap::new();
     loop {
-        watch_new_shards(&cluster, &own, &mut watches);
+        watch_new_shards(&cluster, &own, watches);
         let now = service.registered();
         // What was changed before the registration was not held up for this proxy: no worker may use the
         // new accounts by an older catalog.
@@ -50,11 +60,15 @@ pub async fn keep(cluster: Arc<Cluster>, service: Rc<Service>, own: Rc<OwnAccoun
             .collect();
         let mut all_follow = true;
         for visit in visits {
-            all_follow &= visit.await.unwrap_or(false);
+            all_follow &= match visit.await.map_err(JoinError::try_into_panic) {
+                Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                follows => follows.unwrap_or(false),
+            };
         }
         own.book.note_made(sets);
         if all_follow {
             own.book.note_followed(catalog.epoch);
+            supervisor::succeeded();
         }
         if cleaned.elapsed() > CLEAN_EVERY {
             // The service may have been down when this proxy started.
@@ -74,8 +88,9 @@ fn watch_new_shards(
 ) {
     watches.retain(|_, watch| !watch.is_finished());
     for (name, _) in managed(cluster) {
-        let watch = half_open::watch(cluster.clone(), own.clone(), name.clone());
-        let start = || tokio::task::spawn_local(watch);
+        let (cluster, own, shard) = (cluster.clone(), own.clone(), name.clone());
+        let watch = move || half_open::watch(cluster.clone(), own.clone(), shard.clone());
+        let start = || supervisor::spawn_local("half_open_connections", watch);
         watches.entry(name).or_insert_with(start);
     }
 }

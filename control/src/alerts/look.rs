@@ -6,6 +6,7 @@ use super::inspections::Inspections;
 use crate::Cluster;
 use crate::traffic::now_ms;
 use admin_types::counters::CounterList;
+use peers::call::FAILING_TASK;
 use shard::Answers;
 use stats::LoadSums;
 use std::collections::BTreeMap;
@@ -51,6 +52,7 @@ impl Look {
         for t in &mut out {
             t.patience_ms += config.patience_s * 1_000;
         }
+        tasks(&counters, &mut out);
         let found = self.inspections.critical(cluster, config, now_ms).await;
         out.extend(found.iter().map(|f| {
             let text = format!("{}; {}", f.text, f.advice);
@@ -109,8 +111,8 @@ fn pools(counters: &CounterList, out: &mut Vec<Trouble>) {
     }
     for (shard, n) in waiting {
         let text = format!(
-            "{n} statements wait for a connection to it: long transactions hold all \
-             pool.connections_per_shard, or there are too few (SHOW PROXY SESSIONS says who holds one)"
+            "{n} statements wait for a connection to it: long transactions hold the whole pool \
+             (see SHOW PROXY SESSIONS), or the server's max_connections is too low"
         );
         out.push(trouble(
             "PoolExhausted",
@@ -118,6 +120,22 @@ fn pools(counters: &CounterList, out: &mut Vec<Trouble>) {
             false,
             text,
         ));
+    }
+}
+
+/// Background tasks that have panicked recently, on any proxy.
+fn tasks(counters: &CounterList, out: &mut Vec<Trouble>) {
+    for proxy in &counters.proxies {
+        for (name, restarts) in &proxy.counts {
+            let Some(task) = name.strip_prefix(FAILING_TASK) else {
+                continue;
+            };
+            let subject = format!("task {task} of proxy {}", proxy.proxy);
+            let text = format!(
+                "it panicked and was restarted (restarts: {restarts}); report the proxy's log as a bug"
+            );
+            out.push(trouble("BackgroundTaskFailing", subject, true, text));
+        }
     }
 }
 
@@ -211,27 +229,44 @@ mod tests {
     use super::*;
     use admin_types::counters::ProxyCounters;
 
+    fn counters(prepared_oldest_ms: u64, blocked: u64) -> CounterList {
+        let proxies = vec![ProxyCounters {
+            proxy: "p1".into(),
+            incarnation: 1,
+            uptime_s: 1,
+            sessions: 0,
+            epoch: 1,
+            prepared: 1,
+            prepared_oldest_ms,
+            blocked,
+            counts: BTreeMap::new(),
+        }];
+        CounterList {
+            proxies,
+            ..CounterList::default()
+        }
+    }
+
+    #[test]
+    fn a_task_that_panicked_is_an_alert() {
+        let (mut counters, mut out) = (counters(0, 0), Vec::new());
+        let failing = format!("{FAILING_TASK}transaction_recovery");
+        counters.proxies[0].counts = [("commands".to_string(), 7), (failing, 2)].into();
+        tasks(&counters, &mut out);
+        let alerts: Vec<_> = out.iter().map(|t| (t.name, &*t.subject)).collect();
+        assert_eq!(
+            alerts,
+            [(
+                "BackgroundTaskFailing",
+                "task transaction_recovery of proxy p1"
+            )]
+        );
+    }
+
     #[test]
     fn a_blocked_branch_and_an_absent_home_are_two_alerts() {
         let alerts = |prepared_oldest_ms, blocked| {
-            let proxies = vec![ProxyCounters {
-                proxy: "p1".into(),
-                incarnation: 1,
-                uptime_s: 1,
-                sessions: 0,
-                epoch: 1,
-                prepared: 1,
-                prepared_oldest_ms,
-                blocked,
-                counts: BTreeMap::new(),
-            }];
-            let (counters, mut out) = (
-                CounterList {
-                    proxies,
-                    ..CounterList::default()
-                },
-                Vec::new(),
-            );
+            let (counters, mut out) = (counters(prepared_oldest_ms, blocked), Vec::new());
             in_doubt(&counters, &AlertsConfig::default(), &mut out);
             out.iter().map(|t| (t.name, t.critical)).collect::<Vec<_>>()
         };

@@ -63,7 +63,7 @@ impl Post {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn deliver(self: Arc<Self>, way: Way) {
+    async fn deliver(self: Arc<Self>, way: Arc<Way>) {
         loop {
             self.due.notified().await;
             let news = std::mem::take(&mut *self.waiting());
@@ -72,6 +72,7 @@ impl Post {
             }
             let sent = tokio::time::timeout(SEND_TIME, way.send(&news)).await;
             let Err(error) = sent.unwrap_or_else(|_| Err("it does not answer".to_string())) else {
+                supervisor::succeeded();
                 continue;
             };
             tracing::warn!(
@@ -128,7 +129,8 @@ impl Receiver {
 
     fn of(way: Way) -> Self {
         let post = Arc::<Post>::default();
-        tokio::spawn(post.clone().deliver(way));
+        let (queue, way) = (post.clone(), Arc::new(way));
+        supervisor::spawn("alert_delivery", move || queue.clone().deliver(way.clone()));
         Self(post)
     }
 

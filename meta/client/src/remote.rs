@@ -115,8 +115,9 @@ impl RemoteMeta {
             config,
         }));
         remote.first_catalog().await?;
-        tokio::spawn(remote.clone().follow());
-        tokio::spawn(remote.clone().hold_lease());
+        let (follower, holder) = (remote.clone(), remote.clone());
+        supervisor::spawn("catalog_watch", move || follower.clone().follow());
+        supervisor::spawn("lease_renewal", move || holder.clone().hold_lease());
         Ok(remote)
     }
 
@@ -324,7 +325,10 @@ impl RemoteMeta {
             };
             let news: Result<NewsReply, _> = self.0.http.get(endpoint, &path, time).await;
             match news {
-                Ok(news) => epoch = self.follow_up(news),
+                Ok(news) => {
+                    epoch = self.follow_up(news);
+                    supervisor::succeeded();
+                }
                 Err(error) => {
                     tracing::debug!(%error, "no news of the catalog");
                     self.0.preferred.store(at + 1, Ordering::Relaxed);
@@ -380,6 +384,7 @@ impl RemoteMeta {
             let post = |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIME).await };
             match self.call(RENEW_TIME, post).await {
                 Ok(RenewReply::Leased { lease_ms, draining }) => {
+                    supervisor::succeeded();
                     self.0.draining.store(draining, Ordering::Release);
                     let until = Some(sent + Duration::from_millis(lease_ms));
                     *self

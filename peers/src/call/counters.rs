@@ -11,6 +11,9 @@ pub struct CountersAsked {}
 /// for one.
 pub const POOL_STATES: [&str; 4] = ["leased", "pipelined", "idle", "waiting"];
 
+/// Followed by a name, the counter of restarts of a background task that has panicked recently.
+pub const FAILING_TASK: &str = "failing_task_";
+
 /// Counters of a proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {

@@ -62,6 +62,7 @@ impl Session {
         }
         let max = self.worker.shared.config.max_allowed_packet_bytes;
         let (io, info, branches) = (&mut self.io, &self.client.info, &mut self.branches);
+        let registry = &self.worker.shared.registry;
         let mut checks = branches.idle_checks();
         let own_limit = self.client.settings.wait_timeout;
         info.set_idle_limit(own_limit);
@@ -77,6 +78,14 @@ impl Session {
                 return Poll::Ready(Err(ReadEnd::Gone));
             }
             info.register(cx.waker());
+            // Decided here, between two commands, so that draining never interrupts a statement.
+            if registry.is_draining() && !branches.in_transaction() {
+                info.kill(Kill::Connection);
+                return Poll::Ready(Err(ReadEnd::Gone));
+            }
+            for conn in branches.iter_mut().filter_map(|b| b.conn().ok()) {
+                conn.follow_eviction(cx);
+            }
             io.poll_payload(cx, 0, max, &mut command)
         });
         let first = match own_limit {
@@ -107,11 +116,10 @@ impl Session {
             return self.last_words(SessionError::IdleTimeout.into()).await;
         }
         if kill == Kill::Connection {
-            let registry = &self.worker.shared.registry;
-            let closing = registry.closing.load(std::sync::atomic::Ordering::Acquire);
-            let error = match closing || registry.is_draining() {
-                true => SessionError::Shutdown,
-                false => SessionError::Killed,
+            let error = if self.worker.shared.registry.is_draining() {
+                SessionError::Shutdown
+            } else {
+                SessionError::Killed
             };
             self.io.seq = 0;
             return self.last_words(error.into()).await;

@@ -110,7 +110,7 @@ pub(super) fn progress_of<T>(
     n: usize,
     said: &Result<T, ShardError>,
 ) -> ShardProgress {
-    use AvailabilityError::{AccountRefused, Down, PoolExhausted, Unreachable, UserShareExhausted};
+    use AvailabilityError::{AccountRefused, Down, Unreachable};
     let Err(error) = said else {
         return ShardProgress::Done;
     };
@@ -121,14 +121,8 @@ pub(super) fn progress_of<T>(
         }
         // Rows that forbid it did so before; a lock that is not free says nothing of then.
         ShardError::Server { err, .. } => was_sent && !is_of_rows(err),
-        ShardError::Unusable(
-            Unreachable { .. }
-            | AccountRefused { .. }
-            | Down { .. }
-            | PoolExhausted { .. }
-            | UserShareExhausted { .. },
-        ) => was_sent,
-        ShardError::Unusable(_) => true,
+        ShardError::Unusable(Unreachable { .. } | AccountRefused { .. } | Down { .. }) => was_sent,
+        ShardError::Unusable(_) => was_sent || !error.is_exhaustion(),
     };
     match is_in_doubt {
         true => job.sent(n, &error.to_string()),

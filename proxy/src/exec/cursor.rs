@@ -16,7 +16,8 @@ pub(crate) fn note_cursor(
     let open = uses.is_some();
     let branch = s.branches.get(shard).filter(|_| open);
     let id = match branch {
-        Some(branch) => branch.conn()?.prepared.get(bound.key),
+        // The cursor owns its statement: an eviction or another execution would close it.
+        Some(branch) => branch.conn()?.prepared.take(bound.key),
         None => None,
     };
     bound.statement.cursor.set(id.map(|id| (shard, id)));
@@ -34,10 +35,8 @@ pub(crate) fn close_cursor(s: &mut Session, statement: &ClientStatement) {
         return;
     };
     statement.cursor_uses.take();
-    // A server statement with an open cursor cannot be executed by others: close it.
     if let Some(conn) = s.branches.get(shard).and_then(|b| b.lease.conn().ok()) {
         conn.queue_close(cursor);
-        conn.prepared.clear();
     }
     unpin(s, shard);
 }

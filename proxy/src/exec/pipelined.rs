@@ -9,13 +9,13 @@ use crate::session::diagnostics::{Diagnostics, ReadAgain};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{Outcome, Session, Stop};
 use catalog::ShardId;
-use errors::{AvailabilityError, SessionError};
+use errors::SessionError;
 use router::{Access, Forward};
 use shard::account::AccountId;
 use shard::net::Peek;
 use shard::pipeline::{SlotEnd, SlotNews};
 use shard::prepared::ONCE;
-use shard::{ConnClass, Pipeline, ShardError};
+use shard::{ConnClass, Pipeline};
 use smallvec::smallvec;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -172,11 +172,7 @@ async fn request(
             }
             SlotNews::Stalled => plan.eligibility.stalled(),
             // The wait for a connection was as long as it may be: no second one.
-            SlotNews::Refused(ShardError::Unusable(
-                e @ AvailabilityError::PoolExhausted { .. },
-            )) => {
-                return Err(e.into());
-            }
+            SlotNews::Refused(e) if e.is_exhaustion() => return Err(e.into()),
             SlotNews::Refused(_) => return Ok(None),
             // Nothing had come: a read may be run again, elsewhere.
             SlotNews::Lost(false) => {

@@ -90,11 +90,6 @@ impl SessionInfo {
         self.since_ms.load(Ordering::Relaxed)
     }
 
-    /// True while a command runs or a transaction is open.
-    pub(super) fn is_busy(&self) -> bool {
-        self.running.load(Ordering::Acquire) || self.in_transaction.load(Ordering::Acquire)
-    }
-
     /// Milliseconds since the last command ended; `None` while one runs.
     pub(super) fn idle_ms(&self, now_ms: u64) -> Option<u64> {
         let since = self.since_ms.load(Ordering::Relaxed);

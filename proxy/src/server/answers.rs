@@ -8,7 +8,9 @@ use crate::process_state::Shared;
 use crate::registry::Kill as Ending;
 use meta_client::BoxFuture;
 use peers::call::epochs::Behind;
-use peers::call::{Counters, KillAsked, Killed, POOL_STATES, SessionView, SessionsAsked};
+use peers::call::{
+    Counters, FAILING_TASK, KillAsked, Killed, POOL_STATES, SessionView, SessionsAsked,
+};
 use peers::{Answering, PeerAnswer, PeerCall, Whose};
 use shard::PoolCounts;
 use stats::audit::AuditEvent;
@@ -139,6 +141,10 @@ impl Shared {
             let named = POOL_STATES.into_iter().zip(counts);
             named.map(move |(state, n)| (format!("pool_{state}_{shard}"), n as u64))
         });
+        let failing = supervisor::tasks()
+            .into_iter()
+            .filter(|(_, task)| task.is_failing());
+        let failing = failing.map(|(name, task)| (format!("{FAILING_TASK}{name}"), task.restarts));
         let (prepared, prepared_oldest_ms) = self.recovery.in_doubt();
         Counters {
             uptime_s: self.registry.now_ms() / 1_000,
@@ -150,6 +156,7 @@ impl Shared {
             counts: counts
                 .map(|(name, _, n)| (name.to_string(), n))
                 .chain(rules)
+                .chain(failing)
                 .chain(summed(pools))
                 .collect(),
         }

@@ -270,6 +270,8 @@ impl Branches {
             self.waited += asked.elapsed();
             match leased {
                 Ok(branch) => self.list.push(branch),
+                // No driver takes 1040 for a rollback, so the transaction stays open.
+                Err(e) if e.is_exhaustion() => return Err(e.into()),
                 Err(e) => return Err(self.abort(e).await),
             }
         }

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 impl Worker {
     /// Answers questions for as long as the runtime lives.
     pub(crate) fn answer(self: Rc<Self>, mut questions: mpsc::Receiver<Question>) {
-        tokio::task::spawn_local(async move {
+        supervisor::spawn_local("worker_requests", async move || {
             while let Some(question) = questions.recv().await {
                 // Who asked may have gone.
                 let _ = match question {
@@ -24,6 +24,7 @@ impl Worker {
                     Question::Partitions(reply) => reply.send(self.recorder.partitions()).is_ok(),
                     Question::GiveWay(number, reply) => reply.send(self.give_way(number)).is_ok(),
                 };
+                supervisor::succeeded();
             }
         });
     }

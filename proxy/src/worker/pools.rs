@@ -2,32 +2,12 @@
 //! shard.
 
 use super::{InstancePool, Worker};
-use crate::config::PoolConfig;
 use catalog::{Catalog, InstanceId, ShardId};
 use errors::AvailabilityError;
-use shard::{ConnClass, PoolCounts, PoolLimits, ServerConn, ShardError, ShardPool};
+use shard::{ConnClass, InstanceHealth, PoolCounts, ServerConn, ShardError, ShardPool};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
-
-/// What one worker of `workers` may have.
-fn limits(config: &PoolConfig, workers: usize) -> PoolLimits {
-    let connections_max = config.connections_per_shard.div_ceil(workers).max(1);
-    let pipelines_max = match config.pipelines_per_profile {
-        0 => 0,
-        n => (connections_max * config.pipelines_percent / 100).max(n),
-    };
-    PoolLimits {
-        connections_max,
-        pipelines_reserved: config.pipelines_per_profile,
-        pipelines_max,
-        waiters_max: config.waiters_max,
-        wait: Duration::from_millis(config.wait_ms),
-        slow_client: Duration::from_millis(config.slow_client_ms),
-        prepared_max: config.prepared_per_connection_max,
-        idle: Duration::from_secs(config.idle_s),
-    }
-}
 
 impl Worker {
     /// A connection with the proxy's own account, which sees the proxy's tables on the shard.
@@ -75,11 +55,12 @@ impl Worker {
         let Some(primary) = current.map(|s| s.primary()) else {
             return Err(unreachable("it is moving to another address; try again"));
         };
-        let limits = limits(&self.shared.pool, self.shared.workers);
-        let (login, health) = (handle.login.clone(), handle.health.clone());
-        let pool = ShardPool::new(login, health, limits, self.fresh.clone());
         let (shared, worker) = (self.shared.clone(), self.index);
-        pool.follow_health(move || shared.registry.wake_sessions_of(worker));
+        let limits = move |health: &InstanceHealth| shared.pool_limits(worker, health);
+        let (login, health) = (handle.login.clone(), handle.health.clone());
+        let pool = ShardPool::new(login, health, limits(&handle.health), self.fresh.clone());
+        let shared = self.shared.clone();
+        pool.follow_health(limits, move || shared.registry.wake_sessions_of(worker));
         let kept = InstancePool {
             shard,
             pool: pool.clone(),
@@ -150,26 +131,5 @@ impl Worker {
     pub(crate) fn pool_counts(&self) -> Vec<(ShardId, PoolCounts)> {
         let pools = self.pools.borrow();
         pools.values().map(|p| (p.shard, p.pool.counts())).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_worker_has_its_part() {
-        let of = |connections_per_shard, pipelines_per_profile, workers| {
-            let config = PoolConfig {
-                connections_per_shard,
-                pipelines_per_profile,
-                ..Default::default()
-            };
-            let l = limits(&config, workers);
-            (l.connections_max, l.pipelines_reserved, l.pipelines_max)
-        };
-        assert_eq!(of(64, 1, 2), (32, 1, 16));
-        assert_eq!(of(64, 0, 2), (32, 0, 0));
-        assert_eq!(of(64, 2, 64), (1, 2, 2));
     }
 }

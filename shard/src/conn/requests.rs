@@ -5,6 +5,8 @@ use super::ServerConn;
 use crate::calls::CallClock;
 use crate::error::ShardError;
 use crate::prepared::{ONCE, StatementKey};
+use std::task::{Context, Poll};
+use std::time::Duration;
 use wire::command::execute::Execution;
 use wire::command::fetch::Fetch;
 use wire::command::prepare::Prepared;
@@ -13,6 +15,11 @@ use wire::command::{bulk_execute, field_list, ping, prepare, stmt_close};
 use wire::framer::Expect;
 use wire::packet::{HEADER_LEN, MAX_PAYLOAD};
 use wire::reply::ErrPacket;
+
+/// ER_MAX_PREPARED_STMT_COUNT_REACHED.
+const TOO_MANY_PREPARED: u16 = 1461;
+/// Pauses before a PREPARE is retried. Together they outlast a health check, at which other proxies evict.
+const EVICTION_PAUSES_MS: [u64; 9] = [0, 5, 20, 100, 250, 500, 750, 1_000, 1_500];
 
 impl ServerConn {
     /// Queues a statement as text; nothing is sent before the flush, unless something must be confirmed
@@ -129,14 +136,58 @@ impl ServerConn {
         }
     }
 
+    /// Closes the cached statements of an idle connection if its instance has had an eviction. False if the
+    /// requests could not be sent at once.
+    pub fn follow_eviction(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.dirty || !self.queue_evicted() {
+            return true;
+        }
+        matches!(self.poll_flush(cx), Poll::Ready(Ok(())))
+    }
+
+    /// True if there has been an eviction since the last call.
+    fn queue_evicted(&mut self) -> bool {
+        let eviction = self.health.as_ref().map_or(0, |h| h.evictions());
+        let is_new = self.prepared.note_eviction(eviction);
+        if is_new {
+            self.forget_prepared();
+        }
+        is_new
+    }
+
     /// COM_STMT_CLOSE has no answer; it goes out with the next command.
     pub fn queue_close(&mut self, id: u32) {
         stmt_close::put(&mut self.out, id);
     }
 
     /// Prepares a statement, and reads all definitions. What is planned goes along: an execution comes
-    /// after the answer.
+    /// after the answer. If the server has too many prepared statements, cached ones are evicted first.
     pub async fn prepare(
+        &mut self,
+        text: &[u8],
+    ) -> Result<Result<Prepared, ErrPacket>, ShardError> {
+        let mut pauses_ms = EVICTION_PAUSES_MS.into_iter();
+        loop {
+            self.queue_evicted();
+            let refusal = match self.prepare_once(text).await? {
+                Err(err) if err.code == TOO_MANY_PREPARED => err,
+                done => return Ok(done),
+            };
+            let health = self.health.as_ref();
+            let is_disabled = health.is_some_and(|h| h.detail().defaults.max_prepared() == 0);
+            let Some(pause_ms) = pauses_ms.next().filter(|_| !is_disabled) else {
+                return Ok(Err(refusal));
+            };
+            if let Some(health) = health {
+                health.evict_prepared();
+            }
+            self.forget_prepared();
+            // Boxed: every execution has this future in it.
+            Box::pin(tokio::time::sleep(Duration::from_millis(pause_ms))).await;
+        }
+    }
+
+    async fn prepare_once(
         &mut self,
         text: &[u8],
     ) -> Result<Result<Prepared, ErrPacket>, ShardError> {

@@ -13,6 +13,7 @@ use super::{Lease, PoolCounts, PoolLimits, Purpose};
 use crate::conn::ServerConn;
 use crate::profile::Profile;
 use std::collections::VecDeque;
+use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -63,10 +64,24 @@ impl Slots {
         }
     }
 
+    /// Takes on new limits. Surplus connections are closed when they are idle.
+    pub(super) fn resize(&mut self, limits: &PoolLimits) {
+        self.max = limits.connections_max;
+        self.pipelines_reserved = limits.pipelines_reserved;
+        self.pipelines_max = limits.pipelines_max;
+        self.idle
+            .truncate(self.max.saturating_sub(self.leased + self.pipelines));
+    }
+
+    pub(super) fn evict_prepared(&mut self) {
+        let mut cx = Context::from_waker(Waker::noop());
+        self.idle.retain_mut(|conn| conn.follow_eviction(&mut cx));
+    }
+
     pub(super) fn has_room_for(&self, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Exclusive => {
-                self.leased < self.max - self.pipelines.max(self.pipelines_reserved)
+                self.leased + self.pipelines.max(self.pipelines_reserved) < self.max
             }
             Purpose::Pipeline => {
                 self.pipelines < self.pipelines_max && self.leased + self.pipelines < self.max
@@ -171,7 +186,8 @@ impl Slots {
             }
             Purpose::Pipeline => self.pipelines = self.pipelines.saturating_sub(1),
         }
-        if let Some(mut conn) = conn {
+        // The pool may have shrunk meanwhile.
+        if let Some(mut conn) = conn.filter(|_| !self.is_full()) {
             conn.idle_since = Instant::now();
             self.idle.push(conn);
         }

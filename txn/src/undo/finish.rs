@@ -13,6 +13,7 @@ use meta_client::MetaService;
 use shard::{Login, ServerConn, ShardDirectory, ShardError};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
@@ -60,6 +61,8 @@ struct Batch {
 struct Lane {
     new: Mutex<Batch>,
     has_work: Notify,
+    /// Transactions whose undo log has not been purged yet.
+    pending: AtomicUsize,
     /// The shard has tables with images.
     has_images: Notify,
 }
@@ -92,9 +95,17 @@ impl FinishedBranches {
         let mut new = locked(&lane.new);
         if new.gids.len() < WAITING_MAX {
             new.gids.push(branch.gid.bytes());
+            lane.pending.fetch_add(1, Ordering::Relaxed);
             new.tables.extend(branch.tables);
             lane.has_work.notify_one();
         }
+    }
+
+    /// True if no committed branch waits for its global row locks to be released.
+    pub fn is_idle(&self) -> bool {
+        locked(&self.lanes)
+            .values()
+            .all(|lane| lane.pending.load(Ordering::Relaxed) == 0)
     }
 
     /// A writer has waited at the guard in vain: the mark may be one that nobody looks after.
@@ -148,6 +159,7 @@ impl FinishedBranches {
             if is_due {
                 swept = Instant::now();
             }
+            supervisor::succeeded();
             tokio::time::sleep(SWEEP_AGAIN).await;
         }
     }
@@ -222,6 +234,9 @@ impl<'a> Finisher<'a> {
     fn note_told(&self, new: Batch) {
         let mut told = self.told.borrow_mut();
         if told.gids.len() >= WAITING_MAX {
+            self.lane
+                .pending
+                .fetch_sub(new.gids.len(), Ordering::Relaxed);
             self.over.borrow_mut().extend(new.gids);
         } else if !new.gids.is_empty() {
             told.gids.extend(new.gids);
@@ -250,6 +265,9 @@ impl<'a> Finisher<'a> {
             if let Some(left) = self.over_conn(&mut conn, work).await {
                 (marked, worked) = (left, Instant::now());
             }
+            self.lane
+                .pending
+                .fetch_sub(new.gids.len(), Ordering::Relaxed);
             if worked.elapsed() > FAILING_MAX || marked.len() > WAITING_MAX {
                 marked.clear();
             }

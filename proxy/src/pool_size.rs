@@ -1,0 +1,116 @@
+//! How a server's `max_connections` is divided among proxies and their workers.
+
+use crate::config::PoolConfig;
+use crate::process_state::Shared;
+use shard::{InstanceHealth, PoolLimits};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Left for DBAs, replicas, schema changes and resharding: a tenth of `max_connections`, at least this many.
+const RESERVED_PER_SERVER_MIN: usize = 16;
+/// Left for each proxy's transaction recovery, health checks, deadlock detection and KILL.
+const RESERVED_PER_PROXY: usize = 8;
+/// Bounds of a derived size. More concurrent statements than the upper one only slow a server down.
+const DERIVED_MIN: usize = 8;
+const DERIVED_MAX: usize = 1_000;
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+/// A proxy that is silent for longer leaves its share to the others.
+const SILENT_MS_MAX: u64 = 5_000;
+
+/// Connections of one proxy to one server.
+fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize) -> usize {
+    let reserved = (max_connections / 10).max(RESERVED_PER_SERVER_MIN);
+    let share = |proxies: usize| {
+        let share = max_connections.saturating_sub(reserved) / proxies.max(1);
+        share.saturating_sub(RESERVED_PER_PROXY).max(DERIVED_MIN)
+    };
+    match config.connections_per_shard {
+        Some(fixed) => fixed.min(share(1)),
+        None => share(proxies).min(DERIVED_MAX),
+    }
+}
+
+/// One worker's part of a pool of `size` connections.
+fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -> PoolLimits {
+    let connections_max = (size / workers + usize::from(worker < size % workers)).max(1);
+    let pipelines_max = match config.pipelines_per_profile {
+        0 => 0,
+        n => (connections_max * config.pipelines_percent / 100).max(n),
+    };
+    PoolLimits {
+        connections_max,
+        pipelines_reserved: config.pipelines_per_profile,
+        pipelines_max,
+        waiters_max: config.waiters_max,
+        wait: Duration::from_millis(config.wait_ms),
+        slow_client: Duration::from_millis(config.slow_client_ms),
+        prepared_max: config.prepared_per_connection_max,
+        idle: Duration::from_secs(config.idle_s),
+    }
+}
+
+impl Shared {
+    /// The current limits of a worker's pool to an instance.
+    pub(crate) fn pool_limits(&self, worker: usize, health: &InstanceHealth) -> PoolLimits {
+        let max_connections = health.detail().defaults.max_connections();
+        let size = pool_size(
+            &self.pool,
+            max_connections,
+            self.proxies.load(Ordering::Relaxed),
+        );
+        limits(&self.pool, size, (worker, self.workers))
+    }
+
+    /// Polls the number of proxies that share the servers; never returns. The last count stays while the
+    /// metadata service is down.
+    pub async fn count_proxies(&self) {
+        loop {
+            if let Ok(all) = self.meta.proxies().await {
+                let serving = all
+                    .iter()
+                    .filter(|p| !p.mover && p.silent_ms.is_none_or(|ms| ms <= SILENT_MS_MAX));
+                self.proxies.store(serving.count(), Ordering::Relaxed);
+                supervisor::succeeded();
+            }
+            tokio::time::sleep(COUNT_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pools_leave_the_reserved_connections() {
+        let mut config = PoolConfig::default();
+        assert_eq!(
+            [1, 2, 3, 4].map(|n| pool_size(&config, 151, n)),
+            [127, 59, 37, 25]
+        );
+        assert_eq!(
+            [10, 1_000, 100_000].map(|max| pool_size(&config, max, 2)),
+            [8, 442, 1_000]
+        );
+        config.connections_per_shard = Some(200);
+        assert_eq!(
+            [151, 1_000].map(|max| pool_size(&config, max, 9)),
+            [127, 200]
+        );
+    }
+
+    #[test]
+    fn each_worker_has_its_part() {
+        let of = |size, pipelines_per_profile, worker| {
+            let config = PoolConfig {
+                pipelines_per_profile,
+                ..Default::default()
+            };
+            let l = limits(&config, size, worker);
+            (l.connections_max, l.pipelines_reserved, l.pipelines_max)
+        };
+        assert_eq!(of(65, 1, (0, 2)), (33, 1, 16));
+        assert_eq!(of(65, 0, (1, 2)), (32, 0, 0));
+        assert_eq!(of(8, 2, (63, 64)), (1, 2, 2));
+    }
+}
