@@ -14,6 +14,7 @@ mod ledger;
 pub mod line;
 mod losses;
 mod network;
+mod promotion;
 mod registers;
 mod resolution;
 mod retention;
@@ -31,8 +32,6 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
-/// Rounds of each kind of loss in an ordinary run.
-const ROUNDS: u32 = 2;
 /// Until all that was left behind is ended.
 const SETTLED: Duration = Duration::from_secs(20);
 
@@ -55,9 +54,9 @@ pub async fn comes_to(c: &mut Conn, sql: &str, wanted: i64) {
     }
 }
 
+/// Rounds of a fault test.
 fn rounds() -> u32 {
-    let rounds = std::env::var("SHARDWRIGHT_ATOMIC_ROUNDS");
-    rounds.map_or(ROUNDS, |n| n.parse().unwrap())
+    crate::tier::count("SHARDWRIGHT_ATOMIC_ROUNDS", 1, 4)
 }
 
 #[tokio::test]

@@ -128,9 +128,9 @@ impl Cluster {
 }
 
 /// The environment in which `mariadb-install-db` makes a server once in a run, and copies it after that.
-fn servers_are_copies() -> [(&'static str, String); 2] {
+pub fn servers_are_copies() -> [(&'static str, String); 2] {
     let ours = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/once");
-    let path = format!("{ours}:{}", std::env::var("PATH").unwrap());
+    let path = format!("{ours}:{}:/usr/sbin", std::env::var("PATH").unwrap());
     let made = of_this_run().join("new-servers").display().to_string();
     [("PATH", path), ("SHARDWRIGHT_NEW_SERVERS", made)]
 }

@@ -44,11 +44,6 @@ const BUILDS: &str = "SELECT, SHOW VIEW, EXECUTE, LOCK TABLES, CREATE TEMPORARY 
     UPDATE, DELETE, REFERENCES, TRIGGER, EVENT, CREATE, ALTER, DROP, INDEX, CREATE VIEW, CREATE ROUTINE, \
     ALTER ROUTINE";
 
-fn setting(name: &str, otherwise: u64) -> u64 {
-    let set = std::env::var(name).ok();
-    set.and_then(|n| n.parse().ok()).unwrap_or(otherwise)
-}
-
 /// The same objects on both sides: a database that nobody has rights on, and one for each user.
 async fn prepare(root: &mut Conn) {
     let canary = format!("INSERT INTO esc_bank.s VALUES (1, '{CANARY}'), (2, '{CANARY}')");
@@ -163,8 +158,8 @@ async fn what_a_servers_account_may_not_do_the_proxy_does_not_either() {
             server.query_drop(sql).await.unwrap();
         }
     }
-    let count = setting("SHARDWRIGHT_ESCAPES", STATEMENTS as u64) as usize / USERS.len();
-    let seed = setting("SHARDWRIGHT_ESCAPES_SEED", 1);
+    let count = crate::tier::count("SHARDWRIGHT_ESCAPES", 2_000, STATEMENTS) / USERS.len();
+    let seed = crate::tier::count("SHARDWRIGHT_ESCAPES_SEED", 1, 1);
     let duels: Vec<_> = USERS
         .iter()
         .enumerate()

@@ -472,3 +472,28 @@ async fn ids_may_get_a_type_without_strict_mode_that_cuts_none() {
     let ids: Vec<u32> = c.query("SELECT id FROM t ORDER BY id").await.unwrap();
     assert_eq!(ids, [200, 201, 202]);
 }
+
+#[tokio::test]
+async fn ids_of_one_proxy_ascend_whichever_worker_serves_the_session() {
+    let cluster = crate::cluster::Cluster::start("ascending", 2, &["--workers", "4"]);
+    let mut sessions = Vec::new();
+    for _ in 0..4 {
+        sessions.push(crate::cluster::connect(cluster.port).await);
+    }
+    sessions[0].query_drop("CREATE DATABASE d").await.unwrap();
+    for (table, rule) in [("d.sharded", "HASH (n)"), ("d.reference", "REFERENCE")] {
+        let create = format!(
+            "CREATE TABLE {table} (id INT AUTO_INCREMENT PRIMARY KEY, n INT) SHARD BY {rule}"
+        );
+        sessions[0].query_drop(create).await.unwrap();
+        // Beyond the first block.
+        for n in 1..=120 {
+            let c = &mut sessions[n % 4];
+            c.query_drop(format!("INSERT INTO {table} (n) VALUES ({n})"))
+                .await
+                .unwrap();
+            assert_eq!(c.last_insert_id(), Some(n as u64));
+        }
+    }
+    cluster.stop();
+}

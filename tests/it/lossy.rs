@@ -256,8 +256,7 @@ async fn what_is_cut_off_is_whole_or_an_error() {
     let rows: Vec<_> = (0..ROWS).map(|id| format!("({id}, 0)")).collect();
     let fill = format!("INSERT INTO lossy.t VALUES {}", rows.join(", "));
     c.query_drop(fill).await.unwrap();
-    let rounds = std::env::var("SHARDWRIGHT_LOSSY_ROUNDS");
-    let rounds: u64 = rounds.map_or(ROUNDS, |n| n.parse().unwrap());
+    let rounds = crate::tier::count("SHARDWRIGHT_LOSSY_ROUNDS", ROUNDS / 2, ROUNDS);
     let (mut dice, mut answered_in_all, mut partial_commits) = (Dice(7), 0, 0);
     for number in 1..=rounds {
         line.cut_after(dice.below(if number.is_multiple_of(2) { 3_000 } else { 250 }));

@@ -1,6 +1,5 @@
-//! Shards that are real MySQL servers, where one can be had: `tests/servers/mysql.sh get DIR`, then
-//! SHARDWRIGHT_MYSQL=DIR and the feature mysql-server (`make test-mysql` does all three). Without the
-//! feature this is no test, so that nobody takes what was not run for a pass.
+//! Shards that are real MySQL servers. `make test-mysql` installs them, names one in SHARDWRIGHT_MYSQL and runs
+//! the short suite; `make soak` runs all of these on each version.
 
 mod compared;
 mod documents;
@@ -14,6 +13,7 @@ mod on_copies;
 mod options;
 mod parameters;
 mod recovery;
+mod smoke;
 mod variables;
 
 use crate::cluster::{connect, connect_as};

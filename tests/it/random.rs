@@ -359,10 +359,10 @@ pub fn seeds() -> Range<u64> {
     seeds_or(SEEDS)
 }
 
-/// The same of a test that has others in an ordinary run.
+/// The seeds of a test whose soak run has `usual`; `make test` takes the first.
 fn seeds_or(usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("SHARDWRIGHT_RANDOM_SEEDS") else {
-        return usual;
+        return crate::tier::by_tier(usual.start..usual.start + 1, usual);
     };
     let (from, to) = text
         .split_once("..")

@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 /// Rounds of the test below; 300 make more than 10^6 checked answers and 4,500 cancelled statements.
 fn rounds() -> u32 {
-    let set = std::env::var("SHARDWRIGHT_MIX_ROUNDS").ok();
-    set.and_then(|n| n.parse().ok()).unwrap_or(4)
+    crate::tier::count("SHARDWRIGHT_MIX_ROUNDS", 2, 4)
 }
 
 #[tokio::test]
@@ -213,7 +212,10 @@ async fn a_failed_write_to_a_reference_table_stops_no_clock() {
 
 #[tokio::test]
 async fn large_values_both_ways() {
-    let (mut c, _) = database().await;
+    let large_packets = ["--shard-option", "max-allowed-packet=64M"];
+    let cluster = crate::cluster::Cluster::start("large-values", 2, &large_packets);
+    let mut c = connect(cluster.port).await;
+    c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v LONGBLOB) SHARD BY HASH (id)")
         .await
         .unwrap();
@@ -231,6 +233,7 @@ async fn large_values_both_ways() {
         .await
         .unwrap();
     assert!(back.unwrap() == big.as_bytes());
+    cluster.stop();
 }
 
 #[tokio::test]

@@ -113,7 +113,7 @@ impl ServerConn {
         Ok(answer?.number().unwrap_or(1))
     }
 
-    pub(super) async fn cell_of(&mut self, sql: &str, column: usize) -> Result<String, ShardError> {
+    pub(crate) async fn cell_of(&mut self, sql: &str, column: usize) -> Result<String, ShardError> {
         let row = self.rows_of(sql).await?.into_iter().next();
         Ok(row
             .and_then(|r| r.into_iter().nth(column))

@@ -121,7 +121,7 @@ async fn append(mut bed: Bed) {
     let fill = format!("INSERT INTO lists VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
     let (stays, mut history) = (bed.proxy(), Vec::new());
-    for round in 0..rounds() {
+    for round in 0..rounds().max(2) {
         let dies = bed.proxy();
         let act = Bed::fault([1, 0, 3, 2][round as usize % 4], &dies);
         let text = bed.steps()[round as usize % 3];

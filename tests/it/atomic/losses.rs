@@ -147,7 +147,7 @@ async fn lose_at_each_step(mut bed: Bed) {
             }
         }
     }
-    assert!(acknowledged > 100, "{acknowledged}");
+    assert!(acknowledged > 50 * rounds() as usize, "{acknowledged}");
     // Nothing waits for an operator, and everybody may ask what became of a transaction.
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE bank").await.unwrap();
@@ -251,9 +251,9 @@ async fn whoever_is_silent_for_a_while_without_xa() {
 async fn fall_silent(mut bed: Bed) {
     let (recovers, proxy) = (bed.proxy(), bed.proxy());
     for round in 0..rounds() {
-        // Longer than others are patient; every other time also longer than a proxy waits for home.
-        let time = Duration::from_millis([1_000, 4_000][round as usize % 2]);
-        for text in bed.steps() {
+        for (step, text) in (0..).zip(bed.steps()) {
+            // Longer than recovery's patience; every other time also longer than the wait for a decision.
+            let time = Duration::from_millis([1_000, 4_000][(round + step) as usize % 2]);
             let acts = [
                 Act::Cut(time),
                 Act::FreezeServer(time),

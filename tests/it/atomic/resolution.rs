@@ -41,7 +41,7 @@ async fn time_to_resolve_what_a_killed_proxy_left() {
     for mode in ["xa", "compensating"] {
         bed.mode = mode;
         let mut times = Vec::new();
-        for round in 0..rounds() {
+        for round in 0..rounds().max(2) {
             // Kills must not keep step with the searches, which come once a second.
             tokio::time::sleep(Duration::from_millis(u64::from(round) * 381 % 1_000)).await;
             let text = bed.steps()[round as usize % 2];

@@ -15,7 +15,7 @@ use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
 use table::{Lead, Moment, Outcome, Step};
 
-/// At each step, in an ordinary run.
+/// Injections at a step within which its expected outcome must occur; recovery may come first in some.
 const INJECTIONS: usize = 20;
 const SETTINGS: &str = "recovery_interval_ms = 50\nrecovery_patience_ms = 150\ndecisions_kept_s = 2\n\
     [pool]\nhealth_interval_ms = 500\nhealth_retry_ms = 50\n";
@@ -36,7 +36,7 @@ impl Fault {
     /// A start takes much longer than a transaction, so the first twenty have few deaths.
     fn number(n: usize) -> Fault {
         match (n < INJECTIONS, n % 20) {
-            (_, 3 | 13) | (false, 0 | 6 | 16) => Fault::Proxy,
+            (_, 1 | 13) | (false, 0 | 6 | 16) => Fault::Proxy,
             (false, 10) => Fault::Server,
             _ => Fault::Message,
         }
@@ -230,7 +230,11 @@ impl Rig {
 
     async fn inject(&mut self, step: &Step, wanted: usize) -> Vec<Injection> {
         let (mut done, mut missed, mut n) = (Vec::new(), 0, 0);
-        while done.len() < wanted {
+        let lacks_outcome = |done: &[Injection]| {
+            done.len() < INJECTIONS && done.iter().all(|i| i.outcome != step.outcome)
+        };
+        // The first two are a lost message and a killed proxy.
+        while n < 2 || done.len() < wanted || lacks_outcome(&done) {
             let met = self.attempt(step, Fault::number(n)).await;
             (missed, n) = if met.is_empty() {
                 (missed + 1, n)
@@ -266,7 +270,7 @@ fn print_row(step: &Step, done: &[Injection]) {
 }
 
 async fn inject_at(name: &str, mode: &'static str, steps: &[Step]) -> Rig {
-    let wanted = std::env::var("SHARDWRIGHT_INJECTIONS").map_or(INJECTIONS, |n| n.parse().unwrap());
+    let wanted = crate::tier::count("SHARDWRIGHT_INJECTIONS", 2, 100);
     let mut rig = Rig::new(name, mode).await;
     println!(
         "| {:<28} | injections | messages | proxies | servers | committed | absent | p50 ms | p99 ms |",

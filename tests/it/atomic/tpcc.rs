@@ -177,7 +177,7 @@ async fn warehouses_stay_consistent_on_three_shards_without_xa() {
 async fn order_and_pay(mut bed: Bed) {
     load(&bed).await;
     let (stays, mut committed) = (bed.proxy(), 0);
-    for round in 0..2 * rounds() {
+    for round in 0..(2 * rounds()).max(4) {
         let dies = bed.proxy();
         let text = bed.steps()[round as usize % 3];
         let act = match round % 4 {

@@ -96,8 +96,7 @@ async fn befall(fault: Fault, mut cluster: Cluster, shard: u16) -> Cluster {
 /// More rounds: SHARDWRIGHT_RESHARD_ROUNDS=200.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_goes_wrong_on_the_way_every_row_arrives_once() {
-    let rounds = std::env::var("SHARDWRIGHT_RESHARD_ROUNDS");
-    let rounds: usize = rounds.map_or(20, |r| r.parse().unwrap());
+    let rounds = crate::tier::count("SHARDWRIGHT_RESHARD_ROUNDS", FAULTS.len(), 20);
     let mut cluster = Cluster::start("reshard-faults", 3, &["--meta", "1"]);
     // Whoever is killed is followed after this time.
     fine(&cluster, &["settings", "set", "fence_after_ms", "5000"]);

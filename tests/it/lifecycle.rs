@@ -1,0 +1,159 @@
+//! A proxy as a service manager and a load balancer see it: checks, probes, signals and background tasks.
+
+use crate::admin::get;
+use crate::atomic::bed::{Bed, log_in};
+use crate::binaries::SHARDWRIGHT;
+use crate::cluster::{Cluster, connect, connect_as, plain, servers_are_copies, shared};
+use crate::configured::{Configured, servers_of};
+use crate::folder::Folder;
+use crate::logins::{PASSWORD, users};
+use crate::objects::run;
+use crate::peers::signal;
+use crate::ports::{free_block, free_port};
+use crate::wait::eventually;
+use mysql_async::prelude::Queryable;
+use std::process::Command;
+
+const NO_TIMEOUT: (&str, &str) = ("SHARDWRIGHT_PROXY__DRAIN_TIMEOUT_MS", "3600000");
+
+async fn terminate(proxy: &Configured) {
+    signal("-TERM", proxy.pid());
+    eventually("the proxy is not ready", async || {
+        get(proxy.admin, "/readyz").starts_with("HTTP/1.1 503")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_proxy_stays_ready_while_a_shard_is_down() {
+    let cluster = Cluster::start("ready", 2, &[]);
+    cluster.kill_shard("s2");
+    let down = "shardwright_shard_up{shard=\"s2\"} 0";
+    eventually("s2 is down", async || {
+        get(cluster.admin, "/metrics").contains(down)
+    })
+    .await;
+    assert!(get(cluster.admin, "/readyz").starts_with("HTTP/1.1 200"));
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn sighup_changes_nothing_and_sigterm_lets_transactions_finish() {
+    let mut bed = Bed::without_lines("drain", "compensating", 2, &[]).await;
+    let mut proxy = bed.proxy();
+    let [first, second] = [0, 1].map(|n| format!("INSERT INTO moves VALUES ({}, 1)", bed.keys[n]));
+    let mut open = log_in(proxy.port).await.unwrap();
+    run(&mut open, &["BEGIN", &first]).await;
+    signal("-HUP", proxy.pid());
+    let mut idle = log_in(proxy.port).await.unwrap();
+    terminate(&proxy).await;
+    assert!(log_in(proxy.port).await.is_none());
+    assert!(idle.query_drop("DO 1").await.is_err());
+    run(&mut open, &[&second, "COMMIT"]).await;
+    eventually("the proxy exits", async || proxy.has_ended()).await;
+    assert_eq!(bed.settled().await, [[1].into(), [1].into()]);
+    bed.cluster.stop();
+}
+
+#[tokio::test]
+async fn draining_ends_with_its_timeout_or_a_second_signal() {
+    for timeout in [(NO_TIMEOUT.0, "100"), NO_TIMEOUT] {
+        let mut proxy =
+            Configured::start_set("undrained", &servers_of(plain(), 1), &users(), &[timeout]);
+        let mut open = connect_as(proxy.port, "sha2", PASSWORD).await;
+        run(&mut open, &["BEGIN"]).await;
+        if timeout == NO_TIMEOUT {
+            terminate(&proxy).await;
+        }
+        signal("-TERM", proxy.pid());
+        eventually("the proxy exits", async || proxy.has_ended()).await;
+    }
+}
+
+#[tokio::test]
+async fn background_tasks_report_their_last_success() {
+    for task in [
+        "transaction_recovery",
+        "health_check",
+        "shard_accounts",
+        "reshard_scheduler",
+    ] {
+        let metric = |name: &str| {
+            let (page, series) = (
+                get(shared().admin, "/metrics"),
+                format!("shardwright_task_{name}{{task=\"{task}\"}} "),
+            );
+            let value = page.lines().find_map(|line| line.strip_prefix(&series));
+            value.expect(&series).parse::<u64>().unwrap()
+        };
+        eventually(task, async || metric("last_success_timestamp_seconds") > 0).await;
+        assert_eq!(metric("restarts_total"), 0);
+    }
+}
+
+#[test]
+fn check_reads_the_files_that_the_configuration_names() {
+    let dir = Folder::new("check");
+    let check = |more: &str| {
+        let shard = "[[shards]]\nname = 's1'\nhost = 'db'\nuser = 'u'";
+        let file = dir.join("proxy.toml");
+        std::fs::write(&file, format!("{}\n{shard}\n{more}", users())).unwrap();
+        let out = Command::new(SHARDWRIGHT)
+            .args(["proxy", "--check", "--config"])
+            .arg(file)
+            .output()
+            .unwrap();
+        (out.status.code(), String::from_utf8(out.stderr).unwrap())
+    };
+    assert_eq!(check("").0, Some(0));
+    for more in [
+        "[proxy]\ntls_cert = 'absent'\ntls_key = 'absent'",
+        "[admin]\ntls_cert = 'absent'\ntls_key = 'absent'",
+        "[admin]\nviewer_token_file = 'absent'",
+        "[meta]\nendpoints = ['127.0.0.1:1']\ntoken_file = 'absent'",
+        "[alerts.email]\nserver = 'smtp://h'\nfrom = 'a@h'\nto = ['b@h']\npassword_file = 'absent'",
+        "password_file = 'absent'",
+        "tls_ca = 'absent'",
+    ] {
+        let (code, text) = check(more);
+        assert!(code == Some(1) && text.contains("absent"), "{more}: {text}");
+    }
+    assert!(
+        check("[proxy]\nlisten = '0.0.0.0:3307'")
+            .1
+            .contains("tls_cert")
+    );
+}
+
+#[tokio::test]
+async fn the_quickstart_survives_a_closed_output() {
+    let (dir, port) = (Folder::new("closed-output"), free_port());
+    let quickstart = |args: &str| {
+        let (_, closed) = std::io::pipe().unwrap();
+        let status = Command::new(SHARDWRIGHT)
+            .envs(servers_are_copies())
+            .args(["quickstart", "--dir"])
+            .arg(&*dir)
+            .args(args.split(' '))
+            .stdout(closed)
+            .status();
+        status.unwrap().code()
+    };
+    let (admin, servers) = (free_port(), free_block());
+    let started = quickstart(&format!(
+        "--detach --shards 2 --mysql-port {port} --admin-port {admin} --server-ports-from {servers}"
+    ));
+    let mut demo = None;
+    if started == Some(0) {
+        demo = connect(port)
+            .await
+            .query_first("SELECT COUNT(*) > 0 FROM shop.users")
+            .await
+            .ok()
+            .flatten();
+    }
+    assert_eq!(
+        (started, demo, quickstart("--stop")),
+        (Some(0), Some(true), Some(0))
+    );
+}

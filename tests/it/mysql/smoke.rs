@@ -1,0 +1,52 @@
+//! The common path on MySQL shards, quick enough to run on every supported version.
+
+use super::{MySql, shard};
+use crate::cluster::{connect, connect_as};
+use crate::compare::{self, Pair};
+use crate::configured::Configured;
+use crate::folder::Folder;
+use crate::logins::{PASSWORD, users};
+use crate::objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+/// Each of these switches the commit role off, with which MySQL 8.0 forgets the current database's grants.
+async fn privileges_outlast_the_commit_role(c: &mut Conn) {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)";
+    let function = "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN @v := 1";
+    run(c, &["CREATE DATABASE k", "USE k", table, function]).await;
+    for sql in [
+        "INSERT INTO t VALUES (1), (2), (3), (4), (5), (6), (7)",
+        "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+        "SELECT f() FROM t WHERE id = 1",
+        "COMMIT",
+    ] {
+        run(c, &[sql]).await;
+        let count = "SELECT COUNT(*) FROM t";
+        assert_eq!(c.query_first(count).await.expect(sql), Some(7));
+        assert_eq!(c.exec_first(count, ()).await.expect(sql), Some(7));
+    }
+}
+
+#[tokio::test]
+async fn commits_reads_and_writes_work_as_on_one_server() {
+    let (dir, mut servers) = (Folder::new("mysql-smoke"), Vec::new());
+    for _ in 0..3 {
+        servers.push(MySql::start(&dir, &["--performance-schema=ON"]).await);
+    }
+    let shards = [shard(&servers[0]), shard(&servers[1])];
+    let proxy = Configured::start("mysql-smoke-proxy", &shards, &users());
+    let ours = || connect_as(proxy.port, "sha2", PASSWORD);
+    privileges_outlast_the_commit_role(&mut ours().await).await;
+    for (name, corpus, at_least) in [
+        ("several", compare::SEVERAL, 700),
+        ("writes", compare::WRITES, 150),
+    ] {
+        let theirs = connect(servers[2].port).await;
+        let mut pair = Pair::between(ours().await, theirs, name)
+            .await
+            .in_any_order();
+        pair.corpus(corpus).await;
+        pair.check(at_least);
+    }
+}
