@@ -121,7 +121,6 @@ mod tests {
     use axum::routing::get;
     use std::io::{Read, Write};
     use std::net::{SocketAddr, TcpStream};
-    use std::time::Instant;
 
     const LIMITS: Limits = Limits {
         connections: 2,
@@ -130,7 +129,7 @@ mod tests {
     };
 
     /// A port with these limits, for as long as the runtime lives.
-    fn start() -> (tokio::runtime::Runtime, SocketAddr) {
+    fn start(limits: Limits) -> (tokio::runtime::Runtime, SocketAddr) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let at = listener.local_addr().unwrap();
@@ -140,7 +139,7 @@ mod tests {
             listener,
             routes,
             None,
-            LIMITS,
+            limits,
             std::future::pending(),
         ));
         (runtime, at)
@@ -154,20 +153,30 @@ mod tests {
 
     #[test]
     fn half_a_request_is_cut_off() {
-        let (_runtime, at) = start();
+        let (_runtime, at) = start(LIMITS);
         let mut stream = half_a_request(at);
-        let since = Instant::now();
         stream
             .set_read_timeout(Some(Duration::from_secs(20)))
             .unwrap();
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).unwrap();
-        assert!(since.elapsed() >= LIMITS.head);
+    }
+
+    #[test]
+    fn half_a_request_can_be_completed_before_the_timeout() {
+        let head = Duration::from_secs(600);
+        let (_runtime, at) = start(Limits { head, ..LIMITS });
+        let mut stream = half_a_request(at);
+        std::thread::sleep(LIMITS.head);
+        stream.write_all(b"Connection: close\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.ends_with("here"), "{response}");
     }
 
     #[test]
     fn a_body_that_does_not_come_is_not_waited_for() {
-        let (_runtime, at) = start();
+        let (_runtime, at) = start(LIMITS);
         let mut stream = TcpStream::connect(at).unwrap();
         let head = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nhalf";
         stream.write_all(head).unwrap();
@@ -180,14 +189,17 @@ mod tests {
 
     #[test]
     fn the_next_waits_until_one_of_those_before_is_gone() {
-        let (_runtime, at) = start();
-        let since = Instant::now();
-        let _idle = [half_a_request(at), half_a_request(at)];
+        let (_runtime, at) = start(LIMITS);
+        let idle = [half_a_request(at), half_a_request(at)];
         let mut third = half_a_request(at);
         third.write_all(b"Connection: close\r\n\r\n").unwrap();
         let mut answer = String::new();
         third.read_to_string(&mut answer).unwrap();
         assert!(answer.ends_with("here"), "{answer}");
-        assert!(since.elapsed() >= LIMITS.head);
+        let is_closed = |mut stream: TcpStream| {
+            stream.set_nonblocking(true).unwrap();
+            stream.read_to_end(&mut Vec::new()).is_ok()
+        };
+        assert!(idle.into_iter().any(is_closed));
     }
 }

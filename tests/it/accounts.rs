@@ -2,12 +2,10 @@
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::shardctl::{fine, json};
+use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
-
-/// How long accounts may take to follow.
-const FOLLOW: Duration = Duration::from_secs(30);
 
 /// Processes' own accounts; those of sets of rights have a further number.
 const ACCOUNTS: &str = "SELECT User FROM mysql.user WHERE User REGEXP '^shardwright_[0-9]+$'";
@@ -20,7 +18,7 @@ async fn accounts(shard: &mut Conn) -> Vec<String> {
 
 /// The only account, once it is another one than before.
 async fn next_account(shard: &mut Conn, before: &str) -> String {
-    let until = Instant::now() + FOLLOW;
+    let until = Instant::now() + DEADLINE;
     loop {
         let now = accounts(shard).await;
         match now.as_slice() {
@@ -33,7 +31,7 @@ async fn next_account(shard: &mut Conn, before: &str) -> String {
 
 /// Runs a statement until it works; accounts that change break connections.
 async fn works(port: u16, sql: &str) {
-    let until = Instant::now() + FOLLOW;
+    let until = Instant::now() + DEADLINE;
     while let Err(e) = connect(port).await.query_drop(sql).await {
         assert!(Instant::now() < until, "{sql}: {e}");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -107,11 +105,10 @@ async fn each_start_has_an_account_with_few_rights_and_leaves_none() {
         .query_drop(format!("DROP USER '{first}'@'%'"))
         .await
         .unwrap();
-    let until = Instant::now() + FOLLOW;
-    while accounts(&mut shard).await != [first.as_str()] {
-        assert!(Instant::now() < until, "the account does not come back");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the account is recreated", async || {
+        accounts(&mut shard).await == [first.as_str()]
+    })
+    .await;
     works(cluster.port, "SELECT * FROM acc_one.h").await;
 
     // Fenced, the proxy goes on as another incarnation; the old account is ended.

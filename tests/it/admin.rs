@@ -4,7 +4,6 @@ use crate::cluster::shared;
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
 
 /// GET of a path that needs no token, with the head of the answer.
 pub fn get(port: u16, path: &str) -> String {
@@ -98,10 +97,16 @@ fn half_sent_requests_do_not_keep_the_port() {
         s.write_all(b"GET /healthz HTTP/1.1\r\nHost: loc").unwrap();
         s
     };
-    let since = Instant::now();
-    let _halves: Vec<_> = (0..50).map(|_| half()).collect();
+    let mut halves: Vec<_> = (0..50).map(|_| half()).collect();
     assert!(get(own.admin, "/healthz").ends_with("ok\n"));
-    assert!(since.elapsed() > Duration::from_secs(1));
+    let is_closed = |s: &mut TcpStream| {
+        s.set_nonblocking(true).unwrap();
+        s.read_to_end(&mut Vec::new()).is_ok()
+    };
+    assert!(
+        halves.iter_mut().any(is_closed),
+        "the connection limit was exceeded"
+    );
 }
 
 #[test]

@@ -25,6 +25,7 @@ mod upgrade;
 mod xa_and_replicas;
 
 use crate::cluster::{connect_as, error_of};
+use crate::wait::DEADLINE;
 use bed::{Bed, keys};
 use line::{Act, Trap};
 use mysql_async::Conn;
@@ -34,7 +35,7 @@ use std::time::Duration;
 /// Rounds of each kind of loss in an ordinary run.
 const ROUNDS: u32 = 2;
 /// Until all that was left behind is ended.
-const SETTLED: Duration = Duration::from_secs(20);
+const SETTLED: Duration = DEADLINE;
 
 /// How long a request may be on its way whose sender is dead.
 const ON_ITS_WAY: Duration = Duration::from_millis(300);

@@ -5,6 +5,7 @@ use crate::cluster::{connect, connect_as, database, error_of, shared};
 use crate::configured::verifiers;
 use crate::folder::Folder;
 use crate::ports::free_port;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
@@ -153,11 +154,10 @@ async fn rights_end_whatever_locks_are_held() {
         &["REVOKE SELECT, INSERT, UPDATE, DELETE ON trudy_b.* FROM trudy"],
     )
     .await;
-    let until = std::time::Instant::now() + std::time::Duration::from_secs(10);
-    while c.query_drop("SELECT * FROM later").await.is_ok() {
-        assert!(std::time::Instant::now() < until, "the view still reads");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    eventually("the view loses its privileges", async || {
+        c.query_drop("SELECT * FROM later").await.is_err()
+    })
+    .await;
     drop(holder);
     run(&mut root, &["DROP USER trudy"]).await;
 }

@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::configured::{Configured, Server, servers_of, verifiers};
 use crate::protocol::Raw;
+use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::OnceLock;
@@ -77,13 +78,12 @@ async fn forgotten(shard: &mut Conn, database: &str) {
     );
     let tables: Vec<String> = shard.query(sql).await.unwrap();
     assert!(!tables.is_empty());
-    let until = Instant::now() + Duration::from_secs(10);
     for table in tables {
         let left = format!("SELECT COUNT(*) FROM {table}");
-        while number(shard, &left).await != Some(0) {
-            assert!(Instant::now() < until, "{table} still has images");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually(&format!("{table} is empty"), async || {
+            number(shard, &left).await == Some(0)
+        })
+        .await;
     }
 }
 
@@ -125,11 +125,10 @@ async fn what_home_refuses_is_undone_on_the_others() {
     assert!(text.contains("rolled back"), "{code} {text}");
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(2));
     let left = "SELECT COUNT(*) FROM shardwright_sys.provisional";
-    let until = Instant::now() + Duration::from_secs(10);
-    while number(&mut second, left).await != Some(0) {
-        assert!(Instant::now() < until);
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    eventually("the participant has finished", async || {
+        number(&mut second, left).await == Some(0)
+    })
+    .await;
     cluster.stop();
 }
 
@@ -252,7 +251,7 @@ async fn abandoned(second: &mut Conn, end: &str, write: &str, others: &[&str]) -
 
 /// Waits until a transaction is listed so; `None`: until it is not any more.
 async fn listed(c: &mut Conn, gid: &str, how: Option<&str>) {
-    let until = Instant::now() + Duration::from_secs(20);
+    let until = Instant::now() + DEADLINE;
     loop {
         let rows: Vec<(String, String, String, String, String)> =
             c.query("SHOW GLOBAL TRANSACTIONS").await.unwrap();
@@ -275,11 +274,10 @@ async fn what_a_dead_proxy_left_is_undone_and_others_changes_wait_for_a_person()
     let write = format!("UPDATE t SET v = 5 WHERE id = {b}");
     let gid = abandoned(&mut second, "1", &write, &[]).await;
     // It may not be listed yet, or not any more.
-    let until = Instant::now() + Duration::from_secs(20);
-    while number(&mut c, &value).await != Some(1) {
-        assert!(Instant::now() < until, "{gid} stays");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually(&format!("{gid} is undone"), async || {
+        number(&mut c, &value).await == Some(1)
+    })
+    .await;
     listed(&mut c, &gid, None).await;
     let guard = crate::undo::twins::guard_table(&mut second, "t").await;
     let past_the_guard = [
@@ -500,7 +498,7 @@ async fn who_has_replicas_is_served_without_xa() {
     };
     let replicas: Vec<Raw> = servers.iter().map(|s| register(s.port)).collect();
     let kept = "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'auto'";
-    let (until, mut id) = (Instant::now() + Duration::from_secs(20), 0);
+    let (until, mut id) = (Instant::now() + DEADLINE, 0);
     loop {
         id += 10;
         let rows: Vec<String> = (id..id + 10).map(|n| format!("({n}, 1)")).collect();

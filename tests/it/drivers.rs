@@ -3,6 +3,7 @@
 
 use crate::cluster::{connect, plain, shared};
 use crate::protocol::Raw;
+use crate::wait::until_disconnected;
 use mysql_async::prelude::Queryable;
 use wire::caps::*;
 use wire::column::ResultColumn;
@@ -224,7 +225,6 @@ async fn a_session_that_waits_for_a_file_can_be_killed() {
     let seq = r.answer(Expect::Result, able).last().unwrap().0 + 1;
     r.send(seq, b"1\n");
     c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_millis(300)).await;
     r.send(seq + 1, b"2\n");
     r.send(seq + 2, b"");
     assert_eq!(code(&r.answer(Expect::Result, able)), 1317);
@@ -486,10 +486,10 @@ async fn columns_say_what_they_are() {
 async fn wait_timeout_is_kept() {
     let mut patient = connect(shared().port).await;
     let mut c = connect(shared().port).await;
-    c.query_drop("SET SESSION wait_timeout = 1").await.unwrap();
+    c.query_drop("SET SESSION wait_timeout = 3").await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     c.ping().await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_millis(1_600)).await;
+    until_disconnected(&mut connect(shared().port).await, c.id()).await;
     assert!(c.ping().await.is_err());
     patient.ping().await.unwrap();
     // One that changes its mind.

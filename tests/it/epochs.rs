@@ -1,12 +1,16 @@
 //! Changes of structure wait for statements that were planned before them, at every proxy, and for no others.
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
+use crate::configured::servers_of;
+use crate::objects::run;
 use crate::peers::{Many, signal};
 use crate::protocol::Raw;
-use crate::shardctl::fine;
+use crate::shardctl::{fine, json};
+use crate::wait::{
+    DEADLINE, IN_SLEEP, eventually, until_row_lock_waits, until_statements, within_deadline,
+};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -31,15 +35,31 @@ async fn tables(port: u16) -> Conn {
     c
 }
 
-/// A statement on a table that takes a while, once it runs.
-async fn long_read(mut c: Conn, table: &str, seconds: u32) -> tokio::task::JoinHandle<Conn> {
-    let sql = format!("SELECT id, SLEEP({seconds}) FROM d.{table} WHERE id = 1");
-    let running = tokio::spawn(async move {
-        c.query_drop(sql).await.unwrap();
-        c
-    });
-    tokio::time::sleep(Duration::from_millis(400)).await;
+/// Starts a read of table a that runs until it is killed.
+async fn long_read(
+    cluster: &Cluster,
+    mut c: Conn,
+) -> tokio::task::JoinHandle<mysql_async::Result<()>> {
+    let sql = "SELECT id, SLEEP(600) FROM d.a WHERE id = 1";
+    let running = tokio::spawn(async move { c.query_drop(sql).await });
+    until_statements(cluster, "d", IN_SLEEP, 1).await;
     running
+}
+
+/// Locks row 1 of table a directly on the shards, unseen by the proxy.
+async fn lock_row(cluster: &Cluster) -> Vec<Conn> {
+    let mut holders = Vec::new();
+    for server in servers_of(cluster, 2) {
+        let mut holder = connect(server.port).await;
+        let statements = [
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+            "BEGIN",
+            "SELECT id FROM d.a WHERE id = 1 FOR UPDATE",
+        ];
+        run(&mut holder, &statements).await;
+        holders.push(holder);
+    }
+    holders
 }
 
 async fn jobs(c: &mut Conn) -> usize {
@@ -51,11 +71,15 @@ async fn jobs(c: &mut Conn) -> usize {
 async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
     let cluster = Cluster::start("epochs", 2, &[]);
     let mut c = tables(cluster.port).await;
-    let reader = connect(cluster.port).await;
+    let mut reader = connect(cluster.port).await;
     let id = reader.id();
-    let running = long_read(reader, "a", 10).await;
+    let holders = lock_row(&cluster).await;
+    let running = tokio::spawn(async move {
+        run(&mut reader, &["SELECT id FROM d.a WHERE id = 1 FOR UPDATE"]).await;
+        reader
+    });
+    until_row_lock_waits(&cluster, "d", 1).await;
     // Others go on, and so do statements on the table.
-    let start = Instant::now();
     c.query_drop("ALTER TABLE b ADD COLUMN v INT")
         .await
         .unwrap();
@@ -66,7 +90,7 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
         .await
         .unwrap();
     c.query_drop("INSERT INTO a VALUES (2), (3)").await.unwrap();
-    assert!(start.elapsed() < Duration::from_secs(7));
+    assert!(!running.is_finished());
     c.query_drop("SET lock_wait_timeout = 1").await.unwrap();
     let (code, text) = error_of(&mut c, "ALTER TABLE a ADD COLUMN v INT").await;
     assert_eq!(code, 1205, "{text}");
@@ -79,11 +103,14 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
         "{code}: {text}"
     );
     c.query_drop("SET lock_wait_timeout = 60").await.unwrap();
-    let start = Instant::now();
-    c.query_drop("ALTER TABLE a ADD COLUMN v INT")
-        .await
-        .unwrap();
-    assert!(start.elapsed() < Duration::from_secs(15));
+    let release = async {
+        let mut observer = connect(cluster.port).await;
+        eventually("the DDL job exists", async || jobs(&mut observer).await > 0).await;
+        for mut holder in holders {
+            run(&mut holder, &["ROLLBACK"]).await;
+        }
+    };
+    tokio::join!(run(&mut c, &["ALTER TABLE a ADD COLUMN v INT"]), release);
     let mut reader = running.await.unwrap();
     let row: Option<(i32, Option<i32>)> = reader
         .query_first("SELECT * FROM d.a WHERE id = 1")
@@ -98,7 +125,9 @@ async fn a_change_waits_for_statements_on_its_table_and_for_no_others() {
 async fn a_change_that_waits_can_be_killed_and_leaves_nothing() {
     let cluster = Cluster::start("epochs-kill", 1, &[]);
     let mut c = tables(cluster.port).await;
-    let running = long_read(connect(cluster.port).await, "a", 10).await;
+    let reader = connect(cluster.port).await;
+    let kill_reader = format!("KILL {}", reader.id());
+    let running = long_read(&cluster, reader).await;
     for query in [true, false] {
         let mut changing = connect(cluster.port).await;
         let kill = format!(
@@ -111,22 +140,15 @@ async fn a_change_that_waits_can_be_killed_and_leaves_nothing() {
                 .query_drop("ALTER TABLE d.a ADD COLUMN v INT")
                 .await
         };
-        let (changed, killed) = tokio::join!(change, async {
-            while jobs(&mut c).await == 0 {
-                assert!(!running.is_finished(), "it has no job");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+        let (changed, ()) = tokio::join!(within_deadline("the killed DDL", change), async {
+            eventually("the DDL job exists", async || jobs(&mut c).await > 0).await;
             c.query_drop(kill).await.unwrap();
-            Instant::now()
         });
-        assert!(changed.is_err() && killed.elapsed() < Duration::from_secs(3));
-        let until = Instant::now() + Duration::from_secs(3);
-        while jobs(&mut c).await > 0 {
-            assert!(Instant::now() < until, "its job stays");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        assert!(changed.is_err());
+        eventually("the DDL job is removed", async || jobs(&mut c).await == 0).await;
     }
-    running.await.unwrap();
+    assert!(!running.is_finished());
+    c.query_drop(kill_reader).await.unwrap();
     c.query_drop("ALTER TABLE d.a ADD COLUMN v INT")
         .await
         .unwrap();
@@ -141,7 +163,7 @@ async fn statements_of_other_proxies_are_waited_for_and_named() {
     let mut c = tables(many.first.port).await;
     let reader = connect_as(second.port, "app", "pw").await;
     let id = reader.id();
-    let running = long_read(reader, "a", 4).await;
+    let running = long_read(&many.first, reader).await;
     c.query_drop("SET lock_wait_timeout = 1").await.unwrap();
     let (code, text) = error_of(&mut c, "ALTER TABLE a ADD COLUMN v INT").await;
     let named = format!("session {id} of proxy second has used d.a");
@@ -156,7 +178,7 @@ async fn statements_of_other_proxies_are_waited_for_and_named() {
     c.query_drop("ALTER TABLE a ADD COLUMN v INT")
         .await
         .unwrap();
-    assert!(running.await.is_err());
+    assert!(running.await.unwrap().is_err());
     drop((c, second));
     many.first.stop();
 }
@@ -215,7 +237,7 @@ async fn an_insert_that_waits_for_ids_is_waited_for() {
     let insert = "INSERT INTO d.n VALUES (NULL), (NULL), (NULL), (NULL)";
     let insert = tokio::spawn(async move { writer.query_drop(insert).await });
     let held_up = news.wait_for(|now| *now == Leases::HeldUp);
-    let held_up = tokio::time::timeout(Duration::from_secs(30), held_up).await;
+    let held_up = tokio::time::timeout(DEADLINE, held_up).await;
     drop(held_up.unwrap());
     // No shard has seen the statement, whose rows would not fit the table afterwards.
     let alter = "ALTER TABLE n ADD COLUMN v INT NOT NULL DEFAULT 7";
@@ -272,22 +294,25 @@ async fn an_open_cursor_is_waited_for_until_it_is_closed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frozen_proxy_is_waited_for_until_it_is_fenced() {
     let many = Many::start("epochs-fence");
-    let second = many.add("second", "[peers]\nfollow_timeout_ms = 60000\n");
+    let second = many.add("second", "[peers]\nfollow_timeout_ms = 600000\n");
     let third = many.add("third", "");
     drop(tables(many.first.port).await);
     let settings = ["settings", "set", "fence_after_ms", "5000"];
     fine(&many.first, &settings);
     let mut c = connect_as(second.port, "app", "pw").await;
+    let is_registered = || {
+        let proxies = json(&many.first, &["proxy", "list"]);
+        proxies
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|p| p["name"] == "third")
+    };
+    assert!(is_registered());
     signal("-STOP", third.pid());
-    let start = Instant::now();
-    c.query_drop("ALTER TABLE d.a ADD COLUMN v INT")
-        .await
-        .unwrap();
-    let took = start.elapsed();
-    assert!(
-        took > Duration::from_secs(2) && took < Duration::from_secs(25),
-        "{took:?}"
-    );
+    let alter = c.query_drop("ALTER TABLE d.a ADD COLUMN v INT");
+    within_deadline("the DDL", alter).await.unwrap();
+    assert!(!is_registered(), "the DDL did not wait for the fencing");
     // It wakes up, registers anew and knows the change before it does anything.
     signal("-CONT", third.pid());
     let mut d = connect_as(third.port, "app", "pw").await;

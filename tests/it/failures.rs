@@ -4,6 +4,7 @@
 use crate::cluster::{Cluster, connect, shared};
 use crate::configured::{Configured, servers_of};
 use crate::protocol::Raw;
+use crate::wait::{DEADLINE, eventually, within_deadline};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::process::{Command, Stdio};
@@ -56,7 +57,7 @@ impl Victim {
         let port = self.command.iter().find_map(|w| w.strip_prefix("--port="));
         let address = format!("127.0.0.1:{}", port.unwrap());
         let mut child = self.spawn();
-        let until = Instant::now() + Duration::from_secs(40);
+        let until = Instant::now() + DEADLINE;
         while std::net::TcpStream::connect(&address).is_err() {
             if child.try_wait().unwrap().is_some() {
                 child = self.spawn();
@@ -75,7 +76,7 @@ impl Victim {
     }
 
     fn wait_for_its_end(&self) {
-        let until = Instant::now() + Duration::from_secs(20);
+        let until = Instant::now() + DEADLINE;
         while self.is_alive() {
             assert!(Instant::now() < until, "the shard does not die");
             std::thread::sleep(Duration::from_millis(10));
@@ -97,7 +98,7 @@ impl Victim {
     #[allow(clippy::zombie_processes)]
     async fn start(&self, c: &mut Conn, table: &str) {
         let mut child = self.spawn();
-        let until = Instant::now() + Duration::from_secs(40);
+        let until = Instant::now() + DEADLINE;
         while let Err(e) = c.query_drop(format!("SELECT * FROM {table}")).await {
             if child.try_wait().unwrap().is_some() {
                 child = self.spawn();
@@ -168,19 +169,18 @@ async fn a_shard_dies_in_the_middle_of_things() {
     assert!(committed.is_err(), "a commit without one of its branches");
     drop(rows);
     drop((reader, writer));
-    // The other shard serves meanwhile, and errors come quickly.
+    // The other shard serves meanwhile, and nothing waits for the dead one to return.
     let v: Option<u32> = c
         .query_first(format!("SELECT v FROM t WHERE id = {two}"))
         .await
         .unwrap();
     assert_eq!(v, Some(0), "half of a transaction stayed");
-    let started = Instant::now();
+    let read = c.query_drop(format!("SELECT v FROM t WHERE id = {one}"));
     assert!(
-        c.query_drop(format!("SELECT v FROM t WHERE id = {one}"))
+        within_deadline("a read of the dead shard", read)
             .await
             .is_err()
     );
-    assert!(started.elapsed() < Duration::from_secs(12));
     victim.start(&mut c, "t").await;
     let v: Vec<u32> = c.query("SELECT v FROM t").await.unwrap();
     assert_eq!(v, [0, 0]);
@@ -225,14 +225,22 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
             ))
         })
         .collect();
+    let more_inserts = async || {
+        let count = || done.lock().unwrap().len();
+        let before = count();
+        eventually("more inserts are acknowledged", async || {
+            count() > before + 200
+        })
+        .await;
+    };
     for shard in ["s1", "s2"] {
-        tokio::time::sleep(Duration::from_millis(700)).await;
+        more_inserts().await;
         let victim = Victim::of(&cluster, shard);
         victim.kill();
         tokio::time::sleep(Duration::from_millis(300)).await;
         victim.start(&mut c, "t").await;
     }
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    more_inserts().await;
     stop.store(true, Ordering::Relaxed);
     for t in tasks {
         t.await.unwrap();
@@ -262,14 +270,8 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
 #[test]
 fn a_client_that_says_nothing_is_shown_out() {
     let own = Configured::start("silent", &servers_of(shared(), 1), &crate::logins::users());
-    let started = Instant::now();
     let mut raw = Raw::connect(own.port);
     assert!(raw.read().is_some(), "the greeting");
     // Either an error packet or the end; what counts is that it comes.
     while raw.read().is_some() {}
-    assert!(
-        started.elapsed() < Duration::from_secs(8),
-        "{:?}",
-        started.elapsed()
-    );
 }

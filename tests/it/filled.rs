@@ -3,6 +3,7 @@
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::objects::run;
+use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
@@ -41,7 +42,7 @@ async fn waiting(port: u16, sql: &'static str) -> (Conn, u32, tokio::task::JoinH
     let id = c.id();
     let end = tokio::spawn(async move { c.query_drop(sql).await.is_ok() });
     let mut other = session(port).await;
-    let until = Instant::now() + Duration::from_secs(30);
+    let until = Instant::now() + DEADLINE;
     loop {
         let jobs: Vec<Row> = other.query("SHOW DDL JOBS").await.unwrap();
         let shown = |job: &Row| Vec::from_iter((0..job.len()).map(|n| job[n].as_sql(true)));

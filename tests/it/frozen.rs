@@ -7,13 +7,11 @@ use crate::gather::{WAITING, number_when};
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
 use crate::pipelines::counter;
+use crate::wait::{DEADLINE, eventually, until_executing, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::process::Command;
 use std::time::{Duration, Instant};
-
-/// More than any limit set here, for a machine that is busy.
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A stopped process; it goes on when this is dropped.
 struct Frozen(String);
@@ -111,20 +109,21 @@ impl Place {
     /// Sessions on the other shard are served, by existing connections and by new ones.
     async fn others_are_served(&self, c: &mut Conn) {
         let one = self.keys[0];
-        let started = Instant::now();
-        for c in [c, &mut self.client().await] {
-            c.query_drop(format!("UPDATE t SET v = v WHERE id = {one}"))
-                .await
-                .unwrap();
-            let sql = format!("SELECT id FROM t WHERE id = {one}");
-            assert_eq!(c.query_first(sql).await.unwrap(), Some(one));
-        }
-        assert!(started.elapsed() < Duration::from_secs(5));
+        let served = async {
+            for c in [c, &mut self.client().await] {
+                c.query_drop(format!("UPDATE t SET v = v WHERE id = {one}"))
+                    .await
+                    .unwrap();
+                let sql = format!("SELECT id FROM t WHERE id = {one}");
+                assert_eq!(c.query_first(sql).await.unwrap(), Some(one));
+            }
+        };
+        within_deadline("a statement on the healthy shard", served).await;
     }
 
     /// Both shards take changes again.
     async fn all_is_well(&self) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + DEADLINE;
         let [one, two] = self.keys;
         loop {
             let mut c = self.client().await;
@@ -140,14 +139,13 @@ impl Place {
 
     /// No connection is taken that no session uses.
     async fn pools_are_free(&self) {
-        let until = Instant::now() + PATIENCE;
         for shard in ["s1", "s2"] {
             let name =
                 format!("shardwright_pool_connections{{shard=\"{shard}\",state=\"leased\"}}");
-            while counter(self.proxy.admin, &name).await > 0 {
-                assert!(Instant::now() < until, "connections to {shard} stay taken");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
+            eventually(&format!("no connection to {shard} is leased"), async || {
+                counter(self.proxy.admin, &name).await == 0
+            })
+            .await;
         }
     }
 
@@ -173,7 +171,7 @@ async fn way_to(port: u16) -> (u16, tokio::task::JoinHandle<()>) {
 
 /// The error of a statement that must end in time.
 async fn ends(c: &mut Conn, sql: String) -> Option<u16> {
-    let done = tokio::time::timeout(PATIENCE, c.query_drop(sql.as_str())).await;
+    let done = tokio::time::timeout(DEADLINE, c.query_drop(sql.as_str())).await;
     match done.unwrap_or_else(|_| panic!("{sql}: it hangs")) {
         Ok(()) => None,
         Err(Error::Server(e)) => Some(e.code),
@@ -211,7 +209,6 @@ async fn what_waits_for_a_frozen_shard_is_given_up() {
         clients.push(c);
     }
     let frozen = place.freeze();
-    let started = Instant::now();
     let tasks: Vec<_> = clients
         .into_iter()
         .enumerate()
@@ -234,16 +231,12 @@ async fn what_waits_for_a_frozen_shard_is_given_up() {
         assert!([2013, 1213, 1429].contains(&code.unwrap()), "{code:?}");
         clients.push(c);
     }
-    assert!(
-        started.elapsed() > Duration::from_secs(1),
-        "it was not frozen"
-    );
     // It counts as down now: errors come at once, and say so.
     for c in &mut clients {
-        let started = Instant::now();
-        let code = ends(c, format!("SELECT v FROM t WHERE id = {two}")).await;
-        assert!([1429, 1213].contains(&code.unwrap()), "{code:?}");
-        assert!(started.elapsed() < Duration::from_secs(3));
+        let sql = format!("SELECT v FROM t WHERE id = {two}");
+        let (code, text) = within_deadline(&sql, crate::cluster::error_of(c, &sql)).await;
+        assert!([1429, 1213].contains(&code), "{code}: {text}");
+        assert!(text.contains("s2 is down"), "{text}");
     }
     let shards: Vec<mysql_async::Row> = healthy.query("SHOW SHARDS").await.unwrap();
     let state: String = shards[1].get("State").unwrap();
@@ -309,26 +302,15 @@ async fn every_wait_for_a_frozen_shard_has_a_limit() {
     for _ in 0..40 {
         clients.push(place.client().await);
     }
-    let tasks: Vec<_> = clients
-        .into_iter()
-        .map(|mut c| tokio::spawn(async move { ends(&mut c, update(two)).await }))
-        .collect();
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    let mut tasks = tokio::task::JoinSet::new();
+    for mut c in clients {
+        tasks.spawn(async move { ends(&mut c, update(two)).await });
+    }
+    while tasks.join_next().await.expect("error 1429").unwrap() != Some(1429) {}
     place.others_are_served(&mut healthy).await;
-    let refused = async {
-        let mut seen = Vec::new();
-        for t in tasks {
-            match tokio::time::timeout(Duration::from_secs(3), t).await {
-                Ok(code) => seen.push(code.unwrap()),
-                // On a connection that existed: a statement has no limit by itself.
-                Err(_) => seen.push(None),
-            }
-        }
-        seen
-    };
-    let seen = refused.await;
-    assert!(seen.contains(&Some(1429)), "{seen:?}");
+    // Statements on connections that already existed have no timeout.
     drop(frozen);
+    tasks.join_all().await;
     place.all_is_well().await;
     place.pools_are_free().await;
     place.stop();
@@ -368,7 +350,7 @@ async fn kill_and_leaving_end_the_waits_for_a_frozen_shard() {
             let frozen = place.freeze();
             let text = sql.clone();
             let task = tokio::spawn(async move { ends(&mut c, text).await });
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            until_executing(&mut healthy, id, &sql).await;
             if task.is_finished() {
                 panic!("{sql} did not wait ({kill}): {:?}", task.await);
             }
@@ -379,11 +361,10 @@ async fn kill_and_leaving_end_the_waits_for_a_frozen_shard() {
             let code = task.await.unwrap();
             assert!(code.is_some(), "{sql}, {kill}");
             place.others_are_served(&mut healthy).await;
-            let until = Instant::now() + PATIENCE;
-            while is_busy(&mut healthy, id).await {
-                assert!(Instant::now() < until, "{sql}, {kill}: it goes on");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
+            eventually(&format!("{sql} has ended ({kill})"), async || {
+                !is_busy(&mut healthy, id).await
+            })
+            .await;
             drop(frozen);
             place.all_is_well().await;
         }
@@ -409,7 +390,7 @@ async fn a_commit_on_two_shards_that_was_ended_stays_undone_after_the_thaw() {
         }
         let (id, frozen) = (c.id(), place.freeze());
         let task = tokio::spawn(async move { ends(&mut c, "COMMIT".to_string()).await });
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        until_executing(&mut healthy, id, "COMMIT").await;
         assert!(!task.is_finished(), "{kill}");
         match kill {
             "leave" => way.abort(),

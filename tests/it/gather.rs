@@ -2,10 +2,11 @@
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::configured::{Configured, servers_of, verifiers};
+use crate::wait::{IN_SLEEP, eventually, until_statements, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, WhiteListFsHandler};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A table with rows 1 to `n` on both shards.
 async fn fill(c: &mut Conn, n: u32) {
@@ -166,13 +167,10 @@ pub async fn wait_for_statements(shard: &mut Conn, like: &str, count: u32) {
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%{like}%' AND ID <> \
          CONNECTION_ID()"
     );
-    for _ in 0..3000 {
-        if shard.query_first(&running).await.unwrap() == Some(count) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    panic!("never {count} statements with {like}");
+    eventually(&format!("{count} statements contain {like}"), async || {
+        shard.query_first(&running).await.unwrap() == Some(count)
+    })
+    .await;
 }
 
 pub const WAITING: &str =
@@ -295,17 +293,15 @@ async fn kill_ends_a_statement_on_copies() {
         .await
         .unwrap()
         .unwrap();
-    let started = Instant::now();
     let slow = tokio::spawn(async move {
-        let (code, _) = error_of(&mut c, "SELECT SUM(SLEEP(1)) FROM t").await;
+        let (code, _) = error_of(&mut c, "SELECT SUM(SLEEP(600)) FROM t").await;
         (code, c)
     });
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    until_statements(shared(), &db, IN_SLEEP, 1).await;
     let mut other = connect(shared().port).await;
     other.query_drop(format!("KILL QUERY {id}")).await.unwrap();
-    let (code, mut c) = slow.await.unwrap();
+    let (code, mut c) = within_deadline("the killed query", slow).await.unwrap();
     assert_eq!(code, 1317);
-    assert!(started.elapsed() < Duration::from_secs(10));
     assert_eq!(count(&mut c).await, 20);
     assert_eq!(
         c.query_first::<String, _>("SELECT DATABASE()")

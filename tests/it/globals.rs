@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, connect, error_of, try_connect};
 use crate::configured::servers_of;
 use crate::failures::Victim;
+use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -14,7 +15,7 @@ async fn value(c: &mut Conn, name: &str) -> Option<String> {
 
 /// Waits for it on every shard.
 async fn is_everywhere(cluster: &Cluster, name: &str, wanted: &str) {
-    let until = Instant::now() + Duration::from_secs(30);
+    let until = Instant::now() + DEADLINE;
     for server in servers_of(cluster, 2) {
         loop {
             assert!(Instant::now() < until, "{name} on {}", server.port);

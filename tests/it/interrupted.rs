@@ -1,9 +1,12 @@
 //! KILL QUERY, time limits and lost shards: what a session keeps, and what others can have at once.
 
 use crate::cluster::{Cluster, connect, database, error_of, shared};
+use crate::wait::{
+    DEADLINE, IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, until_row_lock_waits,
+    until_statements, within_deadline,
+};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::Duration;
 
 async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
@@ -33,14 +36,21 @@ async fn eight() -> (Conn, String) {
     (c, db)
 }
 
-/// Runs a statement and has it ended by KILL QUERY after a moment; its error.
-async fn killed(c: &mut Conn, other: &mut Conn, sql: &str) -> u16 {
+/// Runs a statement, sends KILL QUERY once `blocked` completes, and returns the error code.
+async fn killed(
+    c: &mut Conn,
+    other: &mut Conn,
+    sql: &str,
+    blocked: impl Future<Output = ()>,
+) -> u16 {
     let kill = format!("KILL QUERY {}", c.id());
     let kill = async {
-        tokio::time::sleep(Duration::from_millis(400)).await;
+        blocked.await;
         other.query_drop(kill).await.unwrap();
     };
-    tokio::join!(error_of(c, sql), kill).0.0
+    tokio::join!(within_deadline(sql, error_of(c, sql)), kill)
+        .0
+        .0
 }
 
 #[tokio::test]
@@ -55,7 +65,14 @@ async fn a_killed_statement_leaves_the_session_its_locks() {
         ],
     )
     .await;
-    killed(&mut c, &mut other, "SELECT k, SLEEP(2) FROM s").await;
+    let sleeping = || until_statements(shared(), &db, IN_SLEEP, 1);
+    killed(
+        &mut c,
+        &mut other,
+        "SELECT k, SLEEP(600) FROM s",
+        sleeping(),
+    )
+    .await;
     run(&mut c, &["INSERT INTO tt VALUES (1)"]).await;
     let free: Option<u8> = other
         .query_first("SELECT IS_FREE_LOCK('kept')")
@@ -67,7 +84,13 @@ async fn a_killed_statement_leaves_the_session_its_locks() {
         &["SELECT RELEASE_ALL_LOCKS()", "LOCK TABLES s WRITE"],
     )
     .await;
-    killed(&mut c, &mut other, "SELECT k, SLEEP(2) FROM s").await;
+    killed(
+        &mut c,
+        &mut other,
+        "SELECT k, SLEEP(600) FROM s",
+        sleeping(),
+    )
+    .await;
     run(&mut other, &["SET lock_wait_timeout = 1"]).await;
     let waits = error_of(&mut other, "UPDATE s SET v = v + 100 WHERE k = 1").await;
     assert_eq!(waits.0, 1205);
@@ -85,7 +108,8 @@ async fn a_killed_write_to_several_shards_is_undone_alone() {
     )
     .await;
     run(&mut c, &["BEGIN", "UPDATE t SET v = v + 100 WHERE k = 1"]).await;
-    let code = killed(&mut c, &mut other, "UPDATE t SET v = v + 1").await;
+    let blocked = until_row_lock_waits(shared(), &db, 1);
+    let code = killed(&mut c, &mut other, "UPDATE t SET v = v + 1", blocked).await;
     assert_eq!(code, 1317);
     run(&mut holder, &["ROLLBACK"]).await;
     run(&mut c, &["COMMIT"]).await;
@@ -107,6 +131,7 @@ async fn a_killed_copy_lets_others_have_the_rows() {
         &mut c,
         &mut other,
         "UPDATE t SET v = v + 1 ORDER BY k LIMIT 7",
+        until_row_lock_waits(shared(), &db, 1),
     )
     .await;
     run(&mut other, &["SET innodb_lock_wait_timeout = 5"]).await;
@@ -246,12 +271,12 @@ async fn emptying_a_table_and_reading_it_do_not_wait_for_each_other() {
         let read = format!("SELECT v FROM t WHERE k = {first}");
         run(&mut reader, &["BEGIN", &read]).await;
         let reads = async {
-            tokio::time::sleep(Duration::from_millis(300)).await;
+            until_statements(shared(), &db, IN_TABLE_LOCK_WAIT, 1).await;
             let read = format!("SELECT v FROM t WHERE k = {then}");
             run(&mut reader, &[&read, "COMMIT"]).await;
         };
         let both = async { tokio::join!(c.query_drop("TRUNCATE TABLE t"), reads).0 };
-        let done = tokio::time::timeout(Duration::from_secs(20), both).await;
+        let done = tokio::time::timeout(DEADLINE, both).await;
         done.expect("neither waits for ever").unwrap();
         let again = "INSERT INTO t VALUES (1,1),(2,2),(3,3),(4,4),(5,5),(6,6),(7,7),(8,8)";
         run(&mut c, &[again]).await;
@@ -300,33 +325,26 @@ async fn what_was_said_of_later_transactions_is_for_the_next_one() {
 async fn nothing_goes_on_for_a_session_that_was_ended() {
     let (mut c, db) = eight().await;
     let mut other = more(shared().port, &db).await;
-    let made = "CREATE TABLE made AS SELECT k, SLEEP(0.3) FROM t";
-    assert!(killed(&mut c, &mut other, made).await > 0);
+    // Many short sleeps: during a long one, the server would itself notice that its client is gone.
+    run(&mut c, &["INSERT INTO t SELECT seq, seq FROM seq_9_to_999"]).await;
+    let made = "CREATE TABLE made AS SELECT k, SLEEP(1) FROM t";
+    let sleeping = until_statements(shared(), &db, IN_SLEEP, 1);
+    assert!(killed(&mut c, &mut other, made, sleeping).await > 0);
     assert_eq!(error_of(&mut c, "SELECT * FROM made").await.0, 1146);
 
     let kill = format!("KILL {}", c.id());
     let on_copies = "SELECT SUM(SLEEP(1)) OVER (), 'on copies' FROM t";
+    let running = "INFO LIKE '%on copies%'";
     let (ended, ()) = tokio::join!(c.query_drop(on_copies), async {
-        tokio::time::sleep(Duration::from_millis(700)).await;
+        until_statements(shared(), &db, &format!("{running} AND {IN_SLEEP}"), 1).await;
         other.query_drop(&kill).await.unwrap();
     });
     assert!(ended.is_err());
-    let running = "SELECT COUNT(*) FROM information_schema.processlist \
-                   WHERE info LIKE '%on copies%' AND id <> CONNECTION_ID()";
-    let mut left = 1;
-    for _ in 0..20 {
-        left = 0;
-        for server in crate::configured::servers_of(shared(), 2) {
-            let mut server = connect(server.port).await;
-            let here: Option<u32> = server.query_first(running).await.unwrap();
-            left += here.unwrap();
-        }
-        if left == 0 {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    assert_eq!(left, 0, "a statement goes on without its client");
+    let mut monitor = ShardMonitor::new(shared(), &db).await;
+    eventually("the statement has ended on the shards", async || {
+        monitor.statements(running).await.is_empty()
+    })
+    .await;
 }
 
 /// A change of structure waits on the shard that a transaction keeps busy, before it begins on another.
@@ -340,7 +358,8 @@ async fn a_change_of_structure_that_waits_has_done_nothing() {
         run(&mut reader, &["BEGIN", &read]).await;
         let kill = format!("KILL QUERY {}", c.id());
         let ended = async {
-            tokio::time::sleep(Duration::from_millis(4500)).await;
+            let blocked = format!("INFO LIKE '%ALTER TABLE%' AND {IN_TABLE_LOCK_WAIT}");
+            until_statements(shared(), &db, &blocked, 1).await;
             run(&mut other, &[&kill]).await;
         };
         let alter = error_of(&mut c, "ALTER TABLE t ADD COLUMN c INT DEFAULT 7");

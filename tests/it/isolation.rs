@@ -4,11 +4,11 @@
 
 use crate::aborted::{MODES, two_sessions_at};
 use crate::cluster::{Cluster, connect, database, error_of, shared};
+use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
@@ -31,7 +31,7 @@ fn in_each_mode<T: Copy>(all: &[T]) -> Vec<(&'static str, T)> {
 
 async fn run(c: &mut Conn, list: &[&str]) {
     for sql in list {
-        let done = tokio::time::timeout(Duration::from_secs(20), c.query_drop(*sql)).await;
+        let done = tokio::time::timeout(DEADLINE, c.query_drop(*sql)).await;
         let done = done.unwrap_or_else(|_| panic!("{sql} hangs"));
         done.unwrap_or_else(|e| panic!("{sql}: {e}"));
     }
@@ -138,9 +138,7 @@ async fn both_write(mode: &str, level: &str, writes: [&str; 2]) -> (usize, [u32;
         ended
     };
     let both = async { tokio::join!(write(&mut a, writes[0]), write(&mut b, writes[1])) };
-    let ended = tokio::time::timeout(Duration::from_secs(20), both)
-        .await
-        .unwrap();
+    let ended = tokio::time::timeout(DEADLINE, both).await.unwrap();
     (
         ended.0 + ended.1,
         [value(&mut a, 1).await, value(&mut a, 2).await],

@@ -6,6 +6,7 @@ use crate::atomic::line::{Act, Trap};
 use crate::cluster::error_of;
 use crate::objects::run;
 use crate::peers::signal;
+use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -18,8 +19,6 @@ const READS: [&str; 3] = [
     "SELECT id FROM p WHERE id = 2 ORDER BY v LOCK IN SHARE MODE",
     "SELECT COUNT(*) FROM p WHERE id = 2 FOR UPDATE",
 ];
-/// How long an event is awaited.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 async fn bed_with_tables(name: &str, mode: &'static str) -> Bed {
     let bed = Bed::new(name, mode).await;
@@ -46,7 +45,7 @@ fn move_row(bed: &Bed) -> String {
 
 /// Waits until a statement waits for a lock on one shard, and none runs on the other.
 async fn until_one_shard_is_left(bed: &mut Bed) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + DEADLINE;
     let state = "SELECT (SELECT COUNT(*) FROM information_schema.INNODB_LOCK_WAITS), COUNT(*) \
                  FROM information_schema.PROCESSLIST WHERE DB = 'bank' AND INFO IS NOT NULL";
     loop {
@@ -176,7 +175,7 @@ async fn statements_beside_moves(name: &str, mode: &'static str) {
     signal("-CONT", second.pid());
     assert!(code == 1213 && text.contains("proxy p2"), "{text}");
     // The announcement that it had not read may arrive in the middle of a statement.
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + DEADLINE;
     while let got @ Err(_) = outcome(&mut c, UPDATE).await {
         assert!(Instant::now() < until, "{got:?}");
         assert_moved(got, UPDATE);

@@ -4,9 +4,9 @@ use crate::cluster::{Cluster, connect, error_of};
 use crate::compare::Pair;
 use crate::locked_rows::{Site, sites};
 use crate::objects::run;
+use crate::wait::until_row_lock_waits;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::Duration;
 
 pub const CORPUS: &str = include_str!("../compare/by_id.sql");
 
@@ -76,7 +76,7 @@ async fn a_row_that_leaves_while_it_is_waited_for_is_followed() {
         .await;
         run(&mut other, &["SET innodb_lock_wait_timeout = 20"]).await;
         let moves = async {
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            until_row_lock_waits(crate::cluster::shared(), &site.database, 1).await;
             run(
                 &mut c,
                 &[&format!("UPDATE o SET u = {key} WHERE id = 1"), "COMMIT"],

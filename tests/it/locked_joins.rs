@@ -2,6 +2,7 @@
 
 use crate::locked_rows::{Probe, Site, assert_locks_alike, locked, sites};
 use crate::objects::run;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 
 const LEVELS: [&str; 2] = ["READ COMMITTED", "REPEATABLE READ"];
@@ -205,7 +206,8 @@ async fn the_rows_that_are_locked_decide_and_not_those_of_the_trial() {
 async fn until_locked(site: &Site, id: u32) {
     let mut c = site.session().await;
     let free = format!("SELECT id FROM t WHERE id = {id} FOR UPDATE SKIP LOCKED");
-    let locked = async { while c.query_first::<u32, _>(&free).await.unwrap().is_some() {} };
-    let limit = std::time::Duration::from_secs(30);
-    tokio::time::timeout(limit, locked).await.unwrap();
+    eventually("the row is locked", async || {
+        c.query_first::<u32, _>(&free).await.unwrap().is_none()
+    })
+    .await;
 }

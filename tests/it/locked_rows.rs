@@ -2,9 +2,9 @@
 
 use crate::cluster::{connect, connect_as, database, error_of, plain, shared};
 use crate::objects::run;
+use crate::wait::until_row_lock_waits;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::Duration;
 
 /// Rows of each table; their ids are 10, 20, ...
 const ROWS: u32 = 200;
@@ -329,7 +329,7 @@ async fn rows_that_change_between_look_and_lock_are_seen() {
             run(&mut other, &["BEGIN", before]).await;
             run(&mut c, &["BEGIN"]).await;
             let meanwhile = async {
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                until_row_lock_waits(shared(), &db, 1).await;
                 run(&mut other, &[behind, end]).await;
             };
             let (rows, ()) = tokio::join!(c.query::<u32, _>(&locking), meanwhile);
@@ -393,7 +393,7 @@ async fn a_row_that_comes_in_front_between_look_and_lock_is_seen() {
             run(&mut other, &["BEGIN", &delete]).await;
             run(&mut c, &["BEGIN"]).await;
             let meanwhile = async {
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                until_row_lock_waits(shared(), &db, 1).await;
                 run(&mut other, &["ROLLBACK"]).await;
             };
             let (rows, ()) = tokio::join!(c.query::<u32, _>(sql), meanwhile);

@@ -2,21 +2,13 @@
 //! its client.
 
 use crate::cluster::{connect, database, error_of, shared};
+use crate::wait::{IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
-use std::time::Duration;
-
-/// Ends a test that hangs.
-async fn soon<T>(work: impl Future<Output = T>, what: &str) -> T {
-    let limit = Duration::from_secs(20);
-    tokio::time::timeout(limit, work)
-        .await
-        .unwrap_or_else(|_| panic!("{what} hangs"))
-}
 
 async fn drops(c: &mut Conn, list: &[&str]) {
     for sql in list {
-        soon(c.query_drop(*sql), sql)
+        within_deadline(sql, c.query_drop(*sql))
             .await
             .unwrap_or_else(|e| panic!("{sql}: {e}"));
     }
@@ -84,15 +76,17 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
     for ends in ["LOCK TABLES one READ", "BEGIN", "UNLOCK TABLES"] {
         drops(&mut c, &["LOCK TABLES spread WRITE", ends]).await;
         let update = "UPDATE spread SET n = 2 WHERE id = 1 OR id = 2";
-        soon(other.query_drop(update), ends).await.unwrap();
+        within_deadline(ends, other.query_drop(update))
+            .await
+            .unwrap();
         drops(&mut c, &["ROLLBACK", "UNLOCK TABLES"]).await;
     }
     // What fails on a shard leaves no locks on the others.
     let sql = "LOCK TABLES spread WRITE, nothing WRITE";
     assert_eq!(error_of(&mut c, sql).await.0, 1146);
-    soon(
-        other.query_drop("UPDATE spread SET n = 3"),
+    within_deadline(
         "after a failure",
+        other.query_drop("UPDATE spread SET n = 3"),
     )
     .await
     .unwrap();
@@ -106,9 +100,9 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
         "COMMIT keeps locks"
     );
     drop(c);
-    soon(
-        other.query_drop("UPDATE spread SET n = n + 1"),
+    within_deadline(
         "after its end",
+        other.query_drop("UPDATE spread SET n = n + 1"),
     )
     .await
     .unwrap();
@@ -130,6 +124,9 @@ async fn waits(
         .await
         .unwrap()
         .unwrap();
+    let mut monitor = ShardMonitor::new(shared(), db).await;
+    let blocked = format!("{IN_TABLE_LOCK_WAIT} OR {IN_SLEEP}");
+    let earlier = monitor.statements(&blocked).await;
     let task = tokio::spawn(async move {
         let done = match prepared {
             true => c.exec_drop(sql, ()).await,
@@ -141,8 +138,12 @@ async fn waits(
             Err(_) => Some(0),
         }
     });
-    tokio::time::sleep(Duration::from_millis(400)).await;
-    assert!(!task.is_finished(), "{sql} does not wait");
+    eventually(&format!("{sql} blocks on a shard"), async || {
+        let now = monitor.statements(&blocked).await;
+        assert!(!task.is_finished(), "{sql} does not wait");
+        now.iter().any(|s| !earlier.contains(s))
+    })
+    .await;
     (id, task)
 }
 
@@ -175,21 +176,22 @@ async fn whatever_waits_ends_with_kill_and_with_its_client() {
         let (id, task) = waits(&db, sql, prepared).await;
         c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
         assert_eq!(
-            soon(task, sql).await.unwrap(),
+            within_deadline(sql, task).await.unwrap(),
             Some(1317),
             "KILL QUERY of {sql}"
         );
         let (id, task) = waits(&db, sql, prepared).await;
         c.query_drop(format!("KILL {id}")).await.unwrap();
-        assert!(soon(task, sql).await.unwrap().is_some(), "KILL of {sql}");
+        assert!(
+            within_deadline(sql, task).await.unwrap().is_some(),
+            "KILL of {sql}"
+        );
         let (id, task) = waits(&db, sql, prepared).await;
         task.abort();
-        let gone = async {
-            while sessions(&mut c).await.contains(&id) {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        soon(gone, sql).await;
+        eventually(&format!("the session of {sql} is closed"), async || {
+            !sessions(&mut c).await.contains(&id)
+        })
+        .await;
     }
     drops(&mut c, &["UNLOCK TABLES"]).await;
     // Nothing of it was done, and nothing waits any more.
@@ -248,7 +250,7 @@ async fn a_table_changes_under_its_lock_while_others_wait() {
                 .any(|r| r.get("Info") == text)
             {}
         };
-        soon(is_waiting, "the reader").await;
+        within_deadline("the reader", is_waiting).await;
     }
     drops(
         &mut c,

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::pipelines::counter;
+use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -77,7 +78,7 @@ async fn users_with_different_rights_share_pipelines_and_streams() {
     let read = "SELECT id FROM everybodys.t WHERE id = 7";
     let ran_as =
         format!("SELECT DISTINCT user_host FROM mysql.general_log WHERE argument = '{read}'");
-    let until = Instant::now() + Duration::from_secs(30);
+    let until = Instant::now() + DEADLINE;
     let account = loop {
         let clear = "TRUNCATE mysql.general_log";
         shard.query_drop(clear).await.unwrap();

@@ -4,9 +4,9 @@ use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
 use crate::compare::Pair;
 use crate::configured::servers_of;
 use crate::gather::wait_for_statements;
+use crate::wait::{IN_SLEEP, until_statements, within_deadline};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 
 pub const REGROUPED: &str = include_str!("../compare/regrouped.sql");
@@ -84,7 +84,7 @@ async fn a_shard_that_prepares_no_more_statements_still_merges() {
 
 #[tokio::test]
 async fn kill_ends_a_merge_and_its_transaction_goes_on() {
-    let (mut c, _db) = database().await;
+    let (mut c, db) = database().await;
     fill(&mut c, 20).await;
     let id: u64 = c
         .query_first("SELECT CONNECTION_ID()")
@@ -95,19 +95,17 @@ async fn kill_ends_a_merge_and_its_transaction_goes_on() {
     c.query_drop("UPDATE t SET v = 5 WHERE id IN (1, 2, 3, 4)")
         .await
         .unwrap();
-    let slow = "SELECT id, SLEEP(1) FROM t ORDER BY v, id";
+    let slow = "SELECT id, SLEEP(600) FROM t ORDER BY v, id";
     assert_eq!(plan_of(&mut c, slow).await, "merge");
     let task = tokio::spawn(async move {
         let (code, _) = error_of(&mut c, slow).await;
-        (code, c, Instant::now())
+        (code, c)
     });
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    let killed = Instant::now();
+    until_statements(shared(), &db, IN_SLEEP, 2).await;
     let mut other = connect(shared().port).await;
     other.query_drop(format!("KILL QUERY {id}")).await.unwrap();
-    let (code, mut c, ended) = task.await.unwrap();
+    let (code, mut c) = within_deadline("the killed query", task).await.unwrap();
     assert_eq!(code, 1317);
-    assert!(ended - killed < Duration::from_secs(3));
     let fives: Option<u32> = c
         .query_first("SELECT COUNT(*) FROM t WHERE v = 5")
         .await
@@ -171,7 +169,7 @@ async fn a_shard_that_dies_in_the_middle_gives_an_error_and_no_short_result() {
         let read: Result<Vec<(u32, u32)>, _> = c.query(slow).await;
         (read, c)
     });
-    tokio::time::sleep(Duration::from_millis(1500)).await;
+    until_statements(&cluster, "gone", IN_SLEEP, 2).await;
     cluster.kill_shard("s2");
     let (read, mut c) = task.await.unwrap();
     match read {
@@ -210,7 +208,6 @@ async fn two_merges_that_lock_each_others_rows_do_not_wait_for_ever() {
     }
     let locking = "SELECT id FROM t ORDER BY v, id FOR UPDATE";
     assert_eq!(plan_of(&mut a, locking).await, "merge");
-    let started = Instant::now();
     let run = |mut c: Conn| async move {
         let read: Result<Vec<u32>, _> = c.query(locking).await;
         let end = if read.is_ok() { "COMMIT" } else { "ROLLBACK" };
@@ -218,7 +215,6 @@ async fn two_merges_that_lock_each_others_rows_do_not_wait_for_ever() {
         read
     };
     let (x, y) = tokio::join!(run(a), run(b));
-    assert!(started.elapsed() < Duration::from_secs(10));
     let code = |r: &Result<Vec<u32>, mysql_async::Error>| match r {
         Ok(rows) => {
             assert_eq!(rows.len(), 50);

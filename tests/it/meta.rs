@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, connect, error_of};
 use crate::folder::Folder;
+use crate::wait::{DEADLINE, eventually};
 use mysql_async::prelude::Queryable;
 use std::process::Command;
 use std::sync::Arc;
@@ -74,23 +75,26 @@ async fn nodes_are_killed_and_stopped_in_turn_without_a_client_error() {
         if round == 2 {
             signal("-CONT", killed);
         }
-        let until = Instant::now() + Duration::from_secs(10);
-        while round != 2 && pid(&cluster, node) == killed {
-            assert!(Instant::now() < until, "node {node} is not started again");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        eventually(&format!("node {node} has restarted"), async || {
+            round == 2 || pid(&cluster, node) != killed
+        })
+        .await;
+        let port = std::fs::read_to_string(cluster.dir.join(format!("meta/n{node}/port"))).unwrap();
+        let address = format!("127.0.0.1:{}", port.trim());
+        eventually(&format!("node {node} listens"), async || {
+            std::net::TcpStream::connect(&address).is_ok()
+        })
+        .await;
     }
     // All at once: statements go on, a change of structure waits and then works or says why not.
     let before = done.load(Ordering::Relaxed);
     let pids = [1, 2, 3].map(|n| pid(&cluster, n));
     pids.iter().for_each(|p| signal("-STOP", *p));
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    let after = done.load(Ordering::Relaxed);
-    assert!(
-        after > before + 50,
-        "{before} statements before, {after} after"
-    );
+    eventually("statements run without the metadata service", async || {
+        done.load(Ordering::Relaxed) > before + 50
+    })
+    .await;
     pids.iter().for_each(|p| signal("-CONT", *p));
     c.query_drop("CREATE TABLE last (id INT PRIMARY KEY) SHARD BY HASH (id)")
         .await
@@ -265,7 +269,7 @@ fn a_service_is_founded_from_outside() {
             .arg(&token)
             .spawn()
             .unwrap();
-        let until = Instant::now() + Duration::from_secs(10);
+        let until = Instant::now() + DEADLINE;
         while std::net::TcpStream::connect(&at).is_err() {
             assert!(Instant::now() < until, "node {id} does not listen");
             std::thread::sleep(Duration::from_millis(20));

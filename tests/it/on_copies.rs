@@ -4,6 +4,7 @@ use crate::cluster::{connect, database, error_of, plain, shared};
 use crate::compare::{Seen, see};
 use crate::shardctl::{dba, fine};
 use crate::users::{add, databases, log_in};
+use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Params};
 
@@ -186,7 +187,7 @@ async fn settings_that_a_server_refuses_end_a_read_under_table_locks() {
     c.query_drop(&b"SET @broken = '\xff'"[..]).await.unwrap();
     run(&mut c, &["LOCK TABLES t READ"]).await;
     let read = c.query_drop("SELECT COUNT(*) FROM t");
-    let ended = tokio::time::timeout(std::time::Duration::from_secs(60), read).await;
+    let ended = tokio::time::timeout(DEADLINE, read).await;
     assert!(ended.expect("an answer").is_err());
 }
 

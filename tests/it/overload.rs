@@ -1,10 +1,11 @@
 //! Clients that take too much: of connections, of memory, of time. Others go on.
 
-use crate::cluster::{Cluster, connect, connect_as, error_of, plain};
+use crate::cluster::{Cluster, connect, connect_as, error_of, plain, try_connect};
 use crate::configured::{Configured, servers_of, verifiers};
 use crate::protocol::Raw;
+use crate::wait::{eventually, processlist, until_executing};
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wire::caps::*;
 use wire::compress::put_frames;
 use wire::framer::Expect;
@@ -144,12 +145,13 @@ async fn nobody_queues_where_others_have_waited_in_vain() {
     }
     let (code, _) = error_of(&mut first, "DO 1 + SLEEP(0)").await;
     assert_eq!(code, 1040);
+    let id = second.id();
     let waits = tokio::spawn(async move { second.query_drop("DO 1 + SLEEP(0)").await });
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    let began = Instant::now();
+    until_executing(&mut first, id, "DO 1 + SLEEP(0)").await;
     let (code, text) = error_of(&mut third, "DO 1 + SLEEP(0)").await;
     assert_eq!(code, 1040, "{text}");
-    assert!(began.elapsed() < Duration::from_millis(700), "{text}");
+    // Had the third statement queued, the second would have timed out before it.
+    assert!(!waits.is_finished(), "{text}");
     // Who waits is served with the first that becomes free, and everybody after it.
     one.disconnect().await.unwrap();
     waits.await.unwrap().unwrap();
@@ -174,6 +176,8 @@ fn resident_mib(proxy: &Configured) -> usize {
 
 async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
     let port = proxy.port;
+    let mut c = connect_as(port, "app", PASSWORD).await;
+    let earlier = processlist(&mut c).await;
     let silent: Vec<Raw> = (0..12)
         .map(|_| {
             let mut r = log_in(port, CAPABILITIES);
@@ -181,7 +185,11 @@ async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
             r
         })
         .collect();
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    eventually("no new session is idle", async || {
+        let now = processlist(&mut c).await;
+        now.iter().all(|s| s.1.is_some() || earlier.contains(s))
+    })
+    .await;
     // One that reads slowly, but reads, has all its rows.
     let slow = tokio::task::spawn_blocking(move || {
         let mut r = log_in(port, CAPABILITIES);
@@ -199,23 +207,19 @@ async fn clients_that_read_nothing_do_not_starve_others(proxy: &Configured) {
         }
         rows
     });
-    let began = Instant::now();
-    let mut c = connect_as(port, "app", PASSWORD).await;
+    // A starved statement would fail after pool.wait_ms.
     for _ in 0..5 {
         let n: Option<u32> = c.query_first("SELECT SLEEP(0) + 1").await.unwrap();
         assert_eq!(n, Some(1));
     }
-    assert!(
-        began.elapsed() < Duration::from_secs(12),
-        "{:?}",
-        began.elapsed()
-    );
     assert_eq!(slow.await.unwrap(), 30_000);
     drop(silent);
 }
 
 async fn statements_that_come_in_have_one_budget(proxy: &Configured) {
     let port = proxy.port;
+    let mut observer = connect_as(port, "app", PASSWORD).await;
+    let earlier = processlist(&mut observer).await;
     let before = resident_mib(proxy);
     // Unfinished statements of 48 MiB, of which 8 MiB come.
     let begin = |port| {
@@ -247,7 +251,11 @@ async fn statements_that_come_in_have_one_budget(proxy: &Configured) {
         assert_eq!(ErrPacket::decode(&packet).unwrap().code, 1041);
     }
     // When they are gone there is room again.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    eventually("the unfinished statements are gone", async || {
+        let now = processlist(&mut observer).await;
+        now.iter().all(|s| s.0 == c.id() || earlier.contains(s))
+    })
+    .await;
     let long = format!("SELECT LENGTH('{}')", "x".repeat(4 << 20));
     let n: Option<u32> = c.query_first(long).await.unwrap();
     assert_eq!(n, Some(4 << 20));
@@ -303,12 +311,16 @@ async fn a_user_has_so_many_connections(proxy: &Configured) {
         .await
         .unwrap();
     all.pop().unwrap().disconnect().await.unwrap();
-    tokio::time::sleep(Duration::from_millis(200)).await;
-    connect_as(port, "few", PASSWORD)
-        .await
-        .ping()
-        .await
-        .unwrap();
+    eventually("the user can connect again", async || {
+        match try_connect(port, "few", PASSWORD).await {
+            Err(mysql_async::Error::Server(e)) if e.code == 1203 => false,
+            other => {
+                other.unwrap().ping().await.unwrap();
+                true
+            }
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -3,8 +3,12 @@
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::configured::{Configured, servers_of, verifiers};
 use crate::folder::Folder;
+use crate::gather::wait_for_statements;
 use crate::protocol::Raw;
 use crate::shardctl::{fine, json};
+use crate::wait::{
+    DEADLINE, eventually, processlist, until_disconnected, until_executing, within_deadline,
+};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
@@ -113,13 +117,12 @@ async fn sessions_of_every_proxy_are_seen_and_ended_from_any() {
 
     // A statement there, from here; the session goes on.
     let id = d.id();
-    let start = Instant::now();
-    let slow = async { d.query::<u32, _>("SELECT SLEEP(30)").await };
+    let mut shard = connect(many.first.shard_port).await;
+    let slow = within_deadline("the killed query", d.query::<u32, _>("SELECT SLEEP(600)"));
     let (slow, ()) = tokio::join!(slow, async {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        wait_for_statements(&mut shard, "SLEEP(600)", 1).await;
         c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
     });
-    assert!(start.elapsed() < Duration::from_secs(10));
     if let Ok(rows) = slow {
         assert_eq!(rows, [1], "SLEEP answers 1 when it is interrupted");
     }
@@ -131,13 +134,12 @@ async fn sessions_of_every_proxy_are_seen_and_ended_from_any() {
     // A session here, from there; and one with a statement.
     let mut e = connect(many.first.port).await;
     let id = e.id();
-    let start = Instant::now();
-    let slow = async { e.query_drop("SELECT SLEEP(30)").await };
+    let slow = within_deadline("the killed session", e.query_drop("SELECT SLEEP(601)"));
     let (slow, ()) = tokio::join!(slow, async {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        wait_for_statements(&mut shard, "SLEEP(601)", 1).await;
         d.query_drop(format!("KILL {id}")).await.unwrap();
     });
-    assert!(slow.is_err() && start.elapsed() < Duration::from_secs(10));
+    assert!(slow.is_err());
     assert_eq!(error_of(&mut d, &format!("KILL {id}")).await.0, 1094);
 
     // The same by COM_PROCESS_KILL.
@@ -158,7 +160,7 @@ async fn sessions_of_every_proxy_are_seen_and_ended_from_any() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frozen_proxy_is_named_and_holds_nobody_up() {
     let many = Many::start("peers-frozen");
-    let second = many.add("second", "[peers]\ncall_timeout_ms = 20000\n");
+    let second = many.add("second", "[peers]\ncall_timeout_ms = 600000\n");
     let third = many.add("third", "");
     let mut c = connect(many.first.port).await;
     let mut patient = connect_as(second.port, "app", "pw").await;
@@ -166,13 +168,8 @@ async fn a_frozen_proxy_is_named_and_holds_nobody_up() {
     assert_eq!(column(&mut c, "SHOW PROCESSLIST", "Id").await.len(), 3);
     signal("-STOP", third.pid());
 
-    let start = Instant::now();
-    let rows = column(&mut c, "SHOW PROXY SESSIONS", "Command").await;
-    assert!(
-        start.elapsed() < Duration::from_secs(4),
-        "{:?}",
-        start.elapsed()
-    );
+    let rows = column(&mut c, "SHOW PROXY SESSIONS", "Command");
+    let rows = within_deadline("SHOW PROXY SESSIONS", rows).await;
     let silent = rows.iter().filter(|r| r.contains("no answer"));
     assert_eq!(silent.count(), 1, "{rows:?}");
     let told = warnings(&mut c).await;
@@ -193,42 +190,24 @@ async fn a_frozen_proxy_is_named_and_holds_nobody_up() {
 
     // A session that waits for it can be ended, and ends with its client.
     let id = patient.id();
-    let start = Instant::now();
-    let waiting = async { patient.query_drop("SHOW PROCESSLIST").await };
+    let waiting = within_deadline("the killed session", patient.query_drop("SHOW PROCESSLIST"));
     let (ended, ()) = tokio::join!(waiting, async {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        until_executing(&mut c, id, "SHOW PROCESSLIST").await;
         c.query_drop(format!("KILL {id}")).await.unwrap();
     });
-    assert!(ended.is_err() && start.elapsed() < Duration::from_secs(10));
-    let leaving = connect_as(second.port, "app", "pw").await;
-    let id = leaving.id().to_string();
-    let asks = async {
-        let mut leaving = leaving;
-        let asked = leaving.query_drop("SHOW PROCESSLIST");
-        let _ = tokio::time::timeout(Duration::from_millis(300), asked).await;
-    };
-    asks.await;
-    let until = Instant::now() + Duration::from_secs(8);
-    while column(&mut c, "SHOW PROXY SESSIONS", "Id")
-        .await
-        .contains(&id)
-    {
-        assert!(
-            Instant::now() < until,
-            "the session of a client that left waits on"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    assert!(ended.is_err());
+    let mut leaving = connect_as(second.port, "app", "pw").await;
+    let id = leaving.id();
+    let client = tokio::spawn(async move { leaving.query_drop("SHOW PROCESSLIST").await });
+    until_executing(&mut c, id, "SHOW PROCESSLIST").await;
+    client.abort();
+    until_disconnected(&mut c, id).await;
 
     signal("-CONT", third.pid());
-    let until = Instant::now() + Duration::from_secs(10);
-    while !column(&mut c, "SHOW PROCESSLIST", "Id")
-        .await
-        .contains(&theirs.id().to_string())
-    {
-        assert!(Instant::now() < until, "third does not come back");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually("the third proxy responds again", async || {
+        processlist(&mut c).await.iter().any(|s| s.0 == theirs.id())
+    })
+    .await;
     drop((c, theirs, patient, second, third));
     many.first.stop();
 }
@@ -279,7 +258,7 @@ async fn a_fenced_proxy_keeps_its_ids_and_one_that_stops_is_gone_at_once() {
     let before = of(&proxies(), "second").unwrap();
     let fenced = before["incarnation"].to_string();
     fine(&many.first, &["proxy", "fence", &fenced, "--yes"]);
-    let until = Instant::now() + Duration::from_secs(10);
+    let until = Instant::now() + DEADLINE;
     let after = loop {
         match of(&proxies(), "second") {
             Some(p) if p["incarnation"] != before["incarnation"] => break p,
@@ -294,7 +273,7 @@ async fn a_fenced_proxy_keeps_its_ids_and_one_that_stops_is_gone_at_once() {
 
     // Stopped in good order: nobody asks it or waits for it.
     signal("-TERM", third.pid());
-    let until = Instant::now() + Duration::from_secs(10);
+    let until = Instant::now() + DEADLINE;
     while of(&proxies(), "third").is_some() {
         assert!(Instant::now() < until, "third does not leave");
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -1,6 +1,7 @@
 //! Which statements are pipelined, whatever else happens on the pool: counted, not timed.
 
 use crate::cluster::{Cluster, connect};
+use crate::wait::{DEADLINE, IN_TABLE_LOCK_WAIT, eventually, until_statements};
 use mysql_async::prelude::Queryable;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -87,9 +88,10 @@ impl Readers {
 /// Clients rush in; one second later, what part of the statements is pipelined.
 async fn pipelined_after_a_second(cluster: &Cluster, sql: &'static str) -> f64 {
     let readers = Readers::start(cluster.port, sql).await;
-    while readers.answers.load(Ordering::Relaxed) == 0 {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    eventually("the first read returns", async || {
+        readers.answers.load(Ordering::Relaxed) > 0
+    })
+    .await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = counts(cluster).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -224,11 +226,11 @@ async fn a_locked_table(cluster: &Cluster) {
             tokio::spawn(async move { r.query_drop("SELECT id FROM locked WHERE id = 1").await })
         })
         .collect();
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    until_statements(cluster, "p", IN_TABLE_LOCK_WAIT, 1).await;
     for mut r in others {
         for _ in 0..50 {
             let read = r.query_first::<u32, _>("SELECT id FROM s WHERE id = 1");
-            let read = tokio::time::timeout(Duration::from_secs(20), read).await;
+            let read = tokio::time::timeout(DEADLINE, read).await;
             assert_eq!(read.expect("held up by a locked table").unwrap(), Some(1));
         }
     }

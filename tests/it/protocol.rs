@@ -1,10 +1,10 @@
 //! Bytes that no good client sends: each gets an error or is cut off, and nobody else notices.
 
 use crate::cluster::{connect, shared};
+use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 use wire::caps::*;
 use wire::framer::{Expect, Framer, Step};
 use wire::handshake::{Greeting, HandshakeResponse, NATIVE};
@@ -25,7 +25,7 @@ impl Raw {
     /// Connects and reads nothing yet.
     pub fn connect(port: u16) -> Raw {
         let s = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        s.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        s.set_read_timeout(Some(DEADLINE)).unwrap();
         Raw(s)
     }
 
@@ -37,7 +37,11 @@ impl Raw {
     /// The same with its number.
     pub fn read_numbered(&mut self) -> Option<(u8, Vec<u8>)> {
         let mut head = [0; 4];
-        self.0.read_exact(&mut head).ok()?;
+        if let Err(e) = self.0.read_exact(&mut head) {
+            let timed_out = e.kind() == std::io::ErrorKind::WouldBlock;
+            assert!(!timed_out, "the server neither responds nor disconnects");
+            return None;
+        }
         let len = u32::from_le_bytes([head[0], head[1], head[2], 0]) as usize;
         let mut body = vec![0; len];
         self.0.read_exact(&mut body).ok()?;

@@ -7,9 +7,9 @@ pub mod sent_ahead;
 
 use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::configured::{Configured, servers_of, verifiers};
+use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
-use std::time::Duration;
 
 /// Customers, and orders: each customer has the one whose id is 1 less.
 const ROWS: u32 = 4_000;
@@ -256,10 +256,7 @@ async fn joins_that_wait_for_each_other_end_as_a_deadlock() {
             .unwrap();
         assert_eq!(error_of(&mut c, &(lock(second) + " NOWAIT")).await.0, 1205);
         let both = async { tokio::join!(c.query_drop(lock(second)), other.query_drop(lock("m7"))) };
-        match tokio::time::timeout(Duration::from_secs(30), both)
-            .await
-            .unwrap()
-        {
+        match tokio::time::timeout(DEADLINE, both).await.unwrap() {
             (Ok(()), Err(e)) | (Err(e), Ok(())) => assert!(e.to_string().contains("1213"), "{e}"),
             both => panic!("{both:?}"),
         }

@@ -31,6 +31,7 @@ use crate::cluster::{Cluster, connect, error_of, try_connect};
 use crate::configured::servers_of;
 use crate::peers::{Many, signal};
 use crate::shardctl::{fine, json, refused};
+use crate::wait::eventually;
 use load::Load;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -406,14 +407,22 @@ async fn a_proxy_that_sleeps_through_the_switch_loses_nothing_and_writes_nothing
         }
         (acknowledged, unknown)
     });
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    let mut more_updates = async || {
+        let sql = "SELECT v FROM m.t WHERE id = 1";
+        let before: u32 = c.query_first(sql).await.unwrap().unwrap();
+        eventually("the second proxy writes", async || {
+            c.query_first(sql).await.unwrap() > Some(before + 20)
+        })
+        .await;
+    };
+    more_updates().await;
     signal("-STOP", second.pid());
     start(first, &["--rule", "m.t", "HASH (id) ON (s2)"]);
     let jobs = jobs(first);
     let waited = jobs[0]["attempts_given_up"].as_u64();
     assert!(waited > Some(0), "nobody waited for it: {jobs:?}");
     signal("-CONT", second.pid());
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    more_updates().await;
     stop.store(true, Ordering::Relaxed);
     let (acknowledged, unknown): (u32, u32) = writer.await.unwrap();
     let v: u32 = c

@@ -4,6 +4,7 @@ use crate::cluster::error_of;
 use crate::protocol::Raw;
 use crate::shardctl::{dba, fine};
 use crate::users::{add, databases, log_in};
+use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -351,7 +352,7 @@ async fn definitions_run_with_the_rights_of_who_made_them() {
     // Rights that are taken away are taken from what was defined too, whoever calls it.
     fine(ctl, &["user", "revoke", "author", "f_mine", "write"]);
     root.query_drop("USE f_mine").await.unwrap();
-    let until = Instant::now() + Duration::from_secs(20);
+    let until = Instant::now() + DEADLINE;
     loop {
         root.query_drop("DELETE FROM s").await.unwrap();
         match root.query_drop("CALL own()").await {

@@ -2,10 +2,11 @@
 //! the pages that show it all.
 
 use crate::admin::{get, http};
-use crate::cluster::{Cluster, connect, connect_as, error_of, shared};
+use crate::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::configured::{Configured, servers_of};
 use crate::folder::Folder;
 use crate::shardctl::fine;
+use crate::wait::{DEADLINE, IN_SLEEP, until_statements, within_deadline};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use serde_json::Value;
@@ -114,7 +115,7 @@ fn with_slow_log(name: &str, file: &str, format: &str) -> Configured {
 
 /// Waits until a condition holds.
 fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(5);
+    let end = Instant::now() + DEADLINE;
     while !holds() {
         assert!(Instant::now() < end, "{what}");
         std::thread::sleep(Duration::from_millis(20));
@@ -450,17 +451,16 @@ async fn buttons_work_from_our_own_pages_alone() {
 #[tokio::test]
 async fn a_running_statement_is_ended_from_its_page() {
     let cluster = shared();
-    let mut c = connect(cluster.port).await;
+    let (mut c, db) = database().await;
     let id: u32 = c
         .query_first("SELECT CONNECTION_ID()")
         .await
         .unwrap()
         .unwrap();
-    let began = Instant::now();
-    let sleeping = tokio::spawn(async move { c.query_drop("DO SLEEP(30)").await });
+    let sleeping = tokio::spawn(async move { c.query_drop("DO SLEEP(600)").await });
     let settings = page(cluster.admin, "/settings");
     let secret = &settings.split("name=\"secret\" value=\"").nth(1).unwrap()[..32];
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    until_statements(cluster, &db, IN_SLEEP, 1).await;
     let body = format!("secret={secret}&id={id}&what=query");
     let head = format!(
         "POST /running/kill HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\n\
@@ -471,6 +471,8 @@ async fn a_running_statement_is_ended_from_its_page() {
     let said = crate::admin::send(cluster.admin, &head);
     assert!(said.contains("Ended the statement of session"), "{said}");
     // A server takes a SLEEP that was interrupted for one that is done.
-    sleeping.await.unwrap().unwrap();
-    assert!(began.elapsed() < Duration::from_secs(20));
+    within_deadline("the killed query", sleeping)
+        .await
+        .unwrap()
+        .unwrap();
 }

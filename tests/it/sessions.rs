@@ -1,8 +1,9 @@
 //! Sessions: state that follows them over shared connections, KILL, prepared statements, big data.
 
 use crate::cluster::{Cluster, connect, database, error_of, shared};
+use crate::wait::{IN_SLEEP, until_statements, within_deadline};
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Rounds of the test below; 300 make more than 10^6 checked answers and 4,500 cancelled statements.
 fn rounds() -> u32 {
@@ -75,19 +76,19 @@ async fn many_clients_on_few_connections_never_mix_answers() {
 
 #[tokio::test]
 async fn kill_query_ends_the_statement_and_kill_the_session() {
-    let (mut c, _) = database().await;
+    let (mut c, db) = database().await;
     let mut victim = connect(shared().port).await;
     let id: u32 = victim
         .query_first("SELECT CONNECTION_ID()")
         .await
         .unwrap()
         .unwrap();
-    let started = Instant::now();
-    let (slow, ()) = tokio::join!(victim.query::<u32, _>("SELECT SLEEP(30)"), async {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+    victim.query_drop(format!("USE {db}")).await.unwrap();
+    let slow = victim.query::<u32, _>("SELECT SLEEP(600)");
+    let (slow, ()) = tokio::join!(within_deadline("the killed query", slow), async {
+        until_statements(shared(), &db, IN_SLEEP, 1).await;
         c.query_drop(format!("KILL QUERY {id}")).await.unwrap();
     });
-    assert!(started.elapsed() < Duration::from_secs(10));
     // SLEEP itself answers 1 when it is interrupted; other statements get error 1317.
     if let Ok(rows) = slow {
         assert_eq!(rows, [1]);

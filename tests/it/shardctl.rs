@@ -2,6 +2,7 @@
 
 use crate::admin::get;
 use crate::cluster::{Cluster, connect, plain};
+use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -182,7 +183,7 @@ async fn a_drained_proxy_lets_its_clients_go() {
     busy.query_drop("INSERT INTO d.t VALUES (1)").await.unwrap();
     let incarnation = json(&cluster, &["proxy", "list"])[0]["incarnation"].to_string();
     fine(&cluster, &["proxy", "drain", &incarnation]);
-    let until = std::time::Instant::now() + std::time::Duration::from_secs(10);
+    let until = std::time::Instant::now() + DEADLINE;
     while idle.query_drop("SELECT 1").await.is_ok() {
         assert!(std::time::Instant::now() < until, "an idle client stays");
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
@@ -193,7 +194,7 @@ async fn a_drained_proxy_lets_its_clients_go() {
     busy.query_drop("INSERT INTO d.t VALUES (2)").await.unwrap();
     busy.query_drop("COMMIT").await.unwrap();
     fine(&cluster, &["proxy", "drain", &incarnation, "--undo"]);
-    let until = std::time::Instant::now() + std::time::Duration::from_secs(10);
+    let until = std::time::Instant::now() + DEADLINE;
     let rows: Vec<u32> = loop {
         if !get(cluster.admin, "/readyz").contains("drained") {
             break connect(cluster.port)
@@ -296,12 +297,11 @@ async fn a_proxy_notices_drift_by_itself() {
     c.query_drop("CREATE TABLE drifts.t (id INT PRIMARY KEY) SHARD BY HASH (id)")
         .await
         .unwrap();
-    let until = std::time::Instant::now() + std::time::Duration::from_secs(20);
     let wait_for = async |line: &str| {
-        while !get(own.admin, "/metrics").contains(line) {
-            assert!(std::time::Instant::now() < until, "{line}");
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
+        eventually(&format!("the metrics contain {line}"), async || {
+            get(own.admin, "/metrics").contains(line)
+        })
+        .await;
     };
     // The job of another table is there all the time.
     c.query_drop("CREATE TABLE drifts.u (a INT)").await.unwrap();

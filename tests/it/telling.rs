@@ -9,6 +9,7 @@ use crate::logins::PASSWORD;
 use crate::ports::free_port;
 use crate::protocol::{Raw, TRACEPARENT};
 use crate::shardctl::{fine, refused};
+use crate::wait::{DEADLINE, within_deadline};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use mysql_async::Conn;
@@ -20,9 +21,6 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 use wire::caps::*;
-
-/// How long something may take to arrive.
-const ARRIVAL: Duration = Duration::from_secs(20);
 
 /// Takes requests, and gives their bodies.
 fn receiver() -> (String, Receiver<Value>) {
@@ -82,7 +80,7 @@ async fn an_alert_goes_to_a_webhook_when_it_begins_and_when_it_ends() {
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());
     }
-    let told = bodies.recv_timeout(ARRIVAL).unwrap();
+    let told = bodies.recv_timeout(DEADLINE).unwrap();
     assert_eq!([&told["version"], &told["status"]], ["4", "firing"]);
     let alert = &told["alerts"][0];
     assert_eq!(alert["labels"]["alertname"], "ManyErrors");
@@ -93,7 +91,7 @@ async fn an_alert_goes_to_a_webhook_when_it_begins_and_when_it_ends() {
     for _ in 0..1_500 {
         c.query_drop("SELECT 1").await.unwrap();
     }
-    let told = bodies.recv_timeout(ARRIVAL).unwrap();
+    let told = bodies.recv_timeout(DEADLINE).unwrap();
     assert_eq!(told["alerts"][0]["status"], "resolved", "{told}");
 }
 
@@ -142,7 +140,7 @@ fn take_mail(mut stream: TcpStream, said: &Sender<String>) {
 fn next_mail(said: &Receiver<String>) -> (String, Vec<String>) {
     let mut before = Vec::new();
     loop {
-        let text = said.recv_timeout(ARRIVAL).unwrap();
+        let text = said.recv_timeout(DEADLINE).unwrap();
         if text.contains("Subject: ") {
             return (text, before);
         }
@@ -181,7 +179,7 @@ async fn people_get_mail_and_are_left_alone_during_planned_work() {
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());
     }
-    let end = Instant::now() + ARRIVAL;
+    let end = Instant::now() + DEADLINE;
     let list = loop {
         let list = ctl(&["list"]);
         if list.contains("silenced") {
@@ -238,11 +236,11 @@ async fn a_receiver_that_hangs_keeps_nobody_else_waiting() {
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());
     }
-    assert_eq!(bodies.recv_timeout(ARRIVAL).unwrap()["status"], "firing");
+    assert_eq!(bodies.recv_timeout(DEADLINE).unwrap()["status"], "firing");
     for _ in 0..1_500 {
         c.query_drop("SELECT 1").await.unwrap();
     }
-    assert_eq!(bodies.recv_timeout(ARRIVAL).unwrap()["status"], "resolved");
+    assert_eq!(bodies.recv_timeout(DEADLINE).unwrap()["status"], "resolved");
 }
 
 #[tokio::test]
@@ -254,7 +252,7 @@ async fn a_statement_is_a_part_of_its_applications_trace() {
     c.query_drop("SELECT 'nobody asked'").await.unwrap();
     let sql = format!("SELECT 'secret' /*traceparent='00-{TRACE}-c532cb4098ac3dd2-01'*/");
     c.query_drop(sql).await.unwrap();
-    let told = bodies.recv_timeout(ARRIVAL).unwrap();
+    let told = bodies.recv_timeout(DEADLINE).unwrap();
     let spans = told["resourceSpans"][0]["scopeSpans"][0]["spans"]
         .as_array()
         .unwrap();
@@ -274,7 +272,7 @@ async fn a_statement_is_a_part_of_its_applications_trace() {
     }
     let sql = format!("COMMIT /*traceparent='00-{TRACE}-c532cb4098ac3dd2-01'*/");
     c.query_drop(sql).await.unwrap();
-    let told = bodies.recv_timeout(ARRIVAL).unwrap().to_string();
+    let told = bodies.recv_timeout(DEADLINE).unwrap().to_string();
     for span in ["s2 (prepare)", "s1 (decide)", "s2 (commit)"] {
         assert!(
             told.contains(&format!("\"name\":\"{span}\"")),
@@ -288,19 +286,19 @@ async fn a_statement_is_a_part_of_its_applications_trace() {
     let (mut raw, answer) = Raw::log_in_as(proxy.port, capabilities, 45, who);
     assert_eq!(answer[0], 0, "{answer:?}");
     raw.send(0, b"\x03SELECT 'of a connection'");
-    let told = bodies.recv_timeout(ARRIVAL).unwrap().to_string();
+    let told = bodies.recv_timeout(DEADLINE).unwrap().to_string();
     assert!(
         told.contains(TRACEPARENT.split('-').nth(1).unwrap()),
         "{told}"
     );
     // A collector that is gone stops nothing.
     drop(bodies);
-    let began = Instant::now();
     for _ in 0..50 {
         let sql = format!("SELECT 1 /*traceparent='00-{TRACE}-c532cb4098ac3dd2-01'*/");
-        c.query_drop(sql).await.unwrap();
+        within_deadline("a traced query", c.query_drop(sql))
+            .await
+            .unwrap();
     }
-    assert!(began.elapsed() < Duration::from_secs(5));
 }
 
 #[test]
@@ -388,7 +386,7 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
             String::new()
         }
     };
-    let end = Instant::now() + ARRIVAL;
+    let end = Instant::now() + DEADLINE;
     let query = "/api/v1/query?query=shardwright_statement_duration_seconds_count";
     let (mut found, mut rules) = (String::new(), String::new());
     while Instant::now() < end && !found.contains("\"value\"") {
@@ -415,7 +413,7 @@ async fn whoever_changes_the_audit_log_is_found() {
     c.query_drop(sql).await.unwrap();
     c.query_drop("SELECT 1").await.unwrap();
     let text = || std::fs::read_to_string(&file).unwrap_or_default();
-    let end = Instant::now() + ARRIVAL;
+    let end = Instant::now() + DEADLINE;
     while text().lines().count() < 4 {
         assert!(Instant::now() < end, "{}", text());
         std::thread::sleep(Duration::from_millis(20));

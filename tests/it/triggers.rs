@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, connect, database, error_of};
 use crate::configured::servers_of;
 use crate::objects::run;
 use crate::shardctl::{fine, json, refused};
+use crate::wait::eventually;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -296,13 +297,13 @@ async fn triggers_stay_with_tables_that_move() {
             let job = job["job"].to_string();
             fine(&cluster, &["reshard", "finish", &job, "--yes"]);
         }
-        while !json(&cluster, &["reshard", "status"])
-            .as_array()
-            .unwrap()
-            .is_empty()
-        {
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
+        eventually("the resharding job is removed", async || {
+            json(&cluster, &["reshard", "status"])
+                .as_array()
+                .unwrap()
+                .is_empty()
+        })
+        .await;
     }
     let rows: Option<u32> = c
         .query_first("SELECT COUNT(*) FROM t WHERE v = 'A12'")

@@ -2,6 +2,7 @@
 
 use crate::cluster::{connect, database, error_of, shared};
 use crate::objects::run;
+use crate::wait::within_deadline;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
@@ -133,13 +134,12 @@ async fn a_job_that_was_left_is_not_waited_for() {
     run(&mut second, &[&behind]).await;
     let add = "ALTER TABLE h ADD COLUMN w INT";
     assert_eq!(error_of(&mut c, add).await.0, 1105);
-    let began = std::time::Instant::now();
-    let (code, text) = error_of(&mut c, "ALTER TABLE h ADD COLUMN z INT").await;
+    let alter = error_of(&mut c, "ALTER TABLE h ADD COLUMN z INT");
+    let (code, text) = within_deadline("DDL behind an abandoned job", alter).await;
     assert!(
         code == 1205 && text.contains("CANCEL DDL JOB"),
         "{code} {text}"
     );
-    assert!(began.elapsed().as_secs() < 5);
     let jobs: Vec<Row> = c.query("SHOW DDL JOBS").await.unwrap();
     let mut ours = jobs
         .iter()

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, connect, connect_as, error_of};
 use crate::shardctl::{dba, fine, json, refused};
+use crate::wait::{eventually, processlist};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row};
 
@@ -328,24 +329,32 @@ async fn users_are_made_and_given_rights_in_sql() {
     assert_eq!(log_in("sq1", "new", "q_shop").await.err(), Some(1045));
 
     // Nobody sees the password while the statement runs, nor later.
-    let mut slow = crate::cluster::connect(ctl.port).await;
-    let waits = tokio::spawn(async move {
-        let sql = "SELECT SLEEP(2), 'IDENTIFIED BY geheim'";
-        slow.query_drop(sql).await.unwrap();
-    });
-    tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    process_lists_hide_passwords(&mut root, ctl.port).await;
+    let audit = fine(ctl, &["audit", "--limit", "100"]);
+    assert!(
+        audit.contains("user sq2") && !audit.contains("it's"),
+        "{audit}"
+    );
+}
+
+async fn process_lists_hide_passwords(root: &mut Conn, port: u16) {
+    let mut slow = crate::cluster::connect(port).await;
+    let id = slow.id();
+    let sql = "SELECT SLEEP(600), 'IDENTIFIED BY geheim'";
+    let waits = tokio::spawn(async move { slow.query_drop(sql).await });
+    eventually("the statement is listed", async || {
+        let sessions = processlist(root).await;
+        sessions.iter().any(|s| s.0 == id && s.1.is_some())
+    })
+    .await;
     for show in ["SHOW FULL PROCESSLIST", "SHOW PROXY SESSIONS"] {
         let rows: Vec<Row> = root.query(show).await.unwrap();
         let values = rows.into_iter().flat_map(Row::unwrap);
         let all = values.map(|v| v.as_sql(true)).collect::<Vec<_>>().join(" ");
         assert!(!all.contains("geheim"), "{show}: {all}");
     }
-    waits.await.unwrap();
-    let audit = fine(ctl, &["audit", "--limit", "100"]);
-    assert!(
-        audit.contains("user sq2") && !audit.contains("it's"),
-        "{audit}"
-    );
+    root.query_drop(format!("KILL {id}")).await.unwrap();
+    assert!(waits.await.unwrap().is_err());
 }
 
 /// Everybody may be in information_schema, whatever changes meanwhile.

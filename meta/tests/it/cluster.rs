@@ -1,6 +1,7 @@
 //! Three nodes on loopback: changes, fail-over, members, snapshots, and a client that follows.
 
 use crate::storage::Folder;
+use crate::wait::{DEADLINE, eventually};
 use catalog::{Answer, Catalog, Change, Command, Rejected, TableId};
 use meta::MetaNode;
 use meta_client::http::Http;
@@ -69,7 +70,7 @@ impl Cluster {
     }
 
     async fn run(&mut self, n: usize, listener: TcpListener) {
-        let until = Instant::now() + Duration::from_secs(10);
+        let until = Instant::now() + DEADLINE;
         let node = loop {
             // The tasks of the node that was stopped let go of its disk one after the other.
             match MetaNode::start(n as u64 + 1, &self.folders[n].0, Some(http())).await {
@@ -90,13 +91,11 @@ impl Cluster {
     async fn stop(&mut self, n: usize) {
         let r = self.running[n].take().unwrap();
         r.node.stop().await;
-        let _ = tokio::time::timeout(Duration::from_secs(10), r.server)
-            .await
-            .unwrap();
+        let _ = tokio::time::timeout(DEADLINE, r.server).await.unwrap();
     }
 
     async fn restart(&mut self, n: usize) {
-        let until = Instant::now() + Duration::from_secs(10);
+        let until = Instant::now() + DEADLINE;
         loop {
             match TcpListener::bind(&self.addresses[n]).await {
                 Ok(listener) => return self.run(n, listener).await,
@@ -107,7 +106,7 @@ impl Cluster {
     }
 
     async fn leader(&self) -> usize {
-        let until = Instant::now() + Duration::from_secs(15);
+        let until = Instant::now() + DEADLINE;
         loop {
             for (n, r) in self.running.iter().enumerate() {
                 let view = r.as_ref().map(|r| r.node.view());
@@ -142,14 +141,6 @@ fn put(name: &str) -> Change {
         host: "127.0.0.1".into(),
         port: 3306,
     })
-}
-
-async fn eventually(what: &str, mut done: impl FnMut() -> bool) {
-    let until = Instant::now() + Duration::from_secs(15);
-    while !done() {
-        assert!(Instant::now() < until, "{what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -264,10 +255,9 @@ async fn without_a_majority_changes_are_refused_and_the_snapshot_stays() {
         c.stop(n).await;
     }
     assert_eq!(remote.watch().borrow().shards.len(), 1);
-    let started = Instant::now();
-    let failed = remote.submit("dba", put("s2"), None).await.unwrap_err();
+    let failed = tokio::time::timeout(DEADLINE, remote.submit("dba", put("s2"), None));
+    let failed = failed.await.unwrap().unwrap_err();
     assert!(matches!(failed, MetaError::Unavailable(_)), "{failed}");
-    assert!(started.elapsed() < Duration::from_secs(20));
     // A proxy that starts now has the catalog of the last run; without one it says why it does not.
     let second = c.remote(Some(file.clone())).await.unwrap();
     assert_eq!(second.watch().borrow().epoch, 1);
@@ -370,7 +360,7 @@ async fn proxies_get_incarnations_and_lose_them_for_ever() {
     let first = remote.incarnation();
     remote.reached(5);
     let node = c.node(0).clone();
-    let until = Instant::now() + Duration::from_secs(10);
+    let until = Instant::now() + DEADLINE;
     while node.proxies().await.unwrap()[0].epoch != Some(5) {
         assert!(Instant::now() < until, "the epoch is not acknowledged");
         tokio::time::sleep(Duration::from_millis(50)).await;

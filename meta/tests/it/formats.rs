@@ -2,6 +2,7 @@
 //! same: the same tables, and every key of a sample on the shard where it was.
 
 use crate::storage::Folder;
+use crate::wait::until_closed;
 use catalog::earlier::Shape1;
 use catalog::{Catalog, KeyValue, Placement, Right, State, Table, Use};
 use meta::MetaNode;
@@ -233,8 +234,7 @@ async fn opened(with_snapshot: bool) -> State {
     check(&state);
     node.stop().await;
     drop(node);
-    // The tasks of the node let go of the file one after the other.
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    until_closed(&folder.0).await;
     let again = MetaNode::embedded(&folder.0).await.unwrap();
     assert_eq!(
         again.state().await.unwrap(),

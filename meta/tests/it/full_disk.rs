@@ -1,6 +1,7 @@
 //! A disk that takes no more: what is not stored is not acknowledged, and the others go on.
 
 use crate::storage::Folder;
+use crate::wait::until_closed;
 use catalog::{Change, Command};
 use meta::MetaNode;
 use meta::disk::{Disk, DiskError, DiskResult, Durable, RedbDisk};
@@ -90,7 +91,7 @@ async fn nothing_is_acknowledged_that_is_not_stored() {
     assert!(node.failed().await.contains("No space left"));
     node.stop().await;
     drop(node);
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    until_closed(&folder.0).await;
     let node = MetaNode::embedded(&folder.0).await.unwrap();
     node.submit("dba", put("s4"), None).await.unwrap();
     let names: Vec<_> = node

@@ -10,3 +10,4 @@ mod power;
 mod sim;
 mod storage;
 mod upgrade;
+mod wait;

@@ -81,12 +81,18 @@ fn kill_9_loses_nothing_that_was_acknowledged() {
                 .spawn()
                 .unwrap();
             let out = BufReader::new(child.stdout.take().unwrap());
+            let mut lines = out.lines().map_while(Result::ok);
+            // Every other round makes progress on any machine; the rest may be killed during startup.
+            let first: Vec<_> = lines
+                .by_ref()
+                .take(if round % 2 == 0 { 0 } else { 5 })
+                .collect();
             let killer = std::thread::spawn(move || {
                 std::thread::sleep(Duration::from_millis(150 + 17 * round));
                 child.kill().unwrap();
                 child.wait().unwrap();
             });
-            for line in out.lines().map_while(Result::ok) {
+            for line in first.into_iter().chain(lines) {
                 if let Some(n) = line.strip_prefix("acknowledged ") {
                     acknowledged = n.parse::<u64>().ok().max(acknowledged);
                 }

@@ -1,6 +1,7 @@
 //! Folders of earlier versions open, and damaged ones say so.
 
 use crate::storage::Folder;
+use crate::wait::until_closed;
 use meta::MetaNode;
 use meta_client::MetaService;
 use std::path::Path;
@@ -50,8 +51,7 @@ async fn a_folder_of_the_first_version_is_imported_once() {
         assert_eq!(ids.start, 201 + start * 10);
         node.stop().await;
         drop(node);
-        // The tasks of the node let go of the file one after the other.
-        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        until_closed(&folder.0).await;
     }
 }
 
@@ -80,7 +80,7 @@ async fn a_damaged_snapshot_or_log_entry_stops_the_node() {
     node.lease_ids(catalog::TableId(1), 0, 10).await.unwrap();
     node.stop().await;
     drop(node);
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    until_closed(&folder.0).await;
     let file = folder.0.join("meta.redb");
     let disk = RedbDisk::open(&file).unwrap();
     let (last, mut entry) = disk.last().unwrap().unwrap();
@@ -97,7 +97,7 @@ async fn a_damaged_snapshot_or_log_entry_stops_the_node() {
         error.contains("damaged") && error.contains("log entry"),
         "{error}"
     );
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    until_closed(&folder.0).await;
     let disk = RedbDisk::open(&file).unwrap();
     disk.append(&[(last, good)]).unwrap();
     disk.put("snapshot", b"not a snapshot", Durable::Now)

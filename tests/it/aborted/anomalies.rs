@@ -5,6 +5,7 @@ use super::{MODES, behind, cluster, refused_commit, two_sessions};
 use crate::cluster::error_of;
 use crate::objects::run;
 use crate::undo::twins::remove_marks;
+use crate::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -93,7 +94,7 @@ async fn without_the_guard_updates_are_lost() {
 
 /// What the proxy says of branches that wait: how many are blocked, and the age of the oldest other one.
 async fn counters_come_to(is_wanted: impl Fn(u64, u64) -> bool) {
-    let until = Instant::now() + Duration::from_secs(20);
+    let until = Instant::now() + DEADLINE;
     loop {
         let counters = crate::shardctl::json(&cluster(), &["proxy", "counters"]);
         let number = |name: &str| counters["proxies"][0][name].as_u64().unwrap();

@@ -7,6 +7,7 @@ use crate::configured::{Configured, Site, servers_of, verifiers};
 use crate::failures::Victim;
 use crate::folder::Folder;
 use crate::shardctl::json;
+use crate::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::collections::BTreeSet;
@@ -239,18 +240,17 @@ impl Bed {
     /// Servers that a trap has killed run again when this returns.
     #[allow(clippy::zombie_processes)] // the quickstart ends them
     pub async fn start_dead_servers(&mut self) {
-        let until = Instant::now() + Duration::from_secs(20);
-        while self.servers.iter().all(Victim::is_alive) {
-            assert!(Instant::now() < until, "no server has died");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("a server has died", async || {
+            !self.servers.iter().all(Victim::is_alive)
+        })
+        .await;
         for n in 0..self.servers.len() {
             let server = &self.servers[n];
             if server.is_alive() {
                 continue;
             }
             let mut child = server.spawn();
-            let until = Instant::now() + Duration::from_secs(40);
+            let until = Instant::now() + DEADLINE;
             self.behind[n] = loop {
                 match try_connect(self.ports[n], "root", "").await {
                     Ok(conn) => break conn,

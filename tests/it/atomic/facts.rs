@@ -5,6 +5,7 @@ use super::{SETTLED, comes_to};
 use crate::cluster::{Cluster, connect, connect_as, error_of, try_connect};
 use crate::failures::Victim;
 use crate::objects::run;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};
 use std::time::{Duration, Instant};
@@ -223,11 +224,11 @@ pub async fn hold_on(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
     )
     .await;
     prepare(&mut prepared, "c", "INSERT INTO t VALUES (62)").await;
-    let (port, until) = (crash(), Instant::now() + 2 * SETTLED);
-    while let Err(e) = try_connect(port, "root", "").await {
-        assert!(Instant::now() < until, "the server does not come back: {e}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let port = crash();
+    eventually("the server has restarted", async || {
+        try_connect(port, "root", "").await.is_ok()
+    })
+    .await;
     let mut c = session(port).await;
     assert!(has(&mut c, 60).await && !has(&mut c, 61).await && !has(&mut c, 62).await);
     run(&mut c, &["XA COMMIT 'c'"]).await;

@@ -7,6 +7,7 @@ use super::{Act, Bed, SETTLED, Trap, comes_to};
 use crate::cluster::connect;
 use crate::objects::run;
 use crate::undo::twins::Account;
+use crate::wait::eventually;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -249,16 +250,16 @@ async fn triggers_go_when_no_transaction_has_needed_them_and_come_again() {
     let has_any = async |shard: &mut Conn| shard.query_first(made).await.unwrap() != Some(0);
     transaction(&mut c, &bed.keys, 1).await.unwrap();
     assert!(has_any(&mut bed.behind[1]).await);
-    let until = Instant::now() + 3 * SETTLED;
-    while has_any(&mut bed.behind[1]).await {
-        assert!(Instant::now() < until, "the triggers stay");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    eventually("the triggers are dropped", async || {
+        !has_any(&mut bed.behind[1]).await
+    })
+    .await;
     let needed = "SELECT COUNT(*) FROM shardwright_sys.imaged WHERE needed_until > NOW()";
     assert_eq!(bed.behind[1].query_first(needed).await.unwrap(), Some(0));
     // The same worker, which must not rely on what it has found before.
+    let until = Instant::now() + SETTLED;
     while let Err(e) = transaction(&mut c, &bed.keys, 2).await {
-        assert!(Instant::now() < until + SETTLED, "{e}");
+        assert!(Instant::now() < until, "{e}");
         run(&mut c, &["ROLLBACK"]).await;
     }
     assert!(has_any(&mut bed.behind[1]).await);

@@ -1,13 +1,13 @@
 //! What MariaDB does with a COMMIT that waits for a replica: the reason why neither KILL nor a crash is ever
 //! taken for "rolled back", and home is asked instead.
 
+use super::comes_to;
 use super::facts::{has, session};
-use super::{SETTLED, comes_to};
 use crate::cluster::{Cluster, connect, try_connect};
 use crate::failures::Victim;
 use crate::objects::run;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
 
 pub(super) const WAITING: &str =
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%'";
@@ -35,11 +35,10 @@ async fn is_there_after_a_crash(cluster: &Cluster, id: u32, options: &[&str]) ->
     let port = cluster.shard_port;
     unacknowledged(port, id).await;
     Victim::of(cluster, "s1").with(options).kill_and_start();
-    let until = Instant::now() + 2 * SETTLED;
-    while let Err(e) = try_connect(port, "root", "").await {
-        assert!(Instant::now() < until, "the server does not come back: {e}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the server has restarted", async || {
+        try_connect(port, "root", "").await.is_ok()
+    })
+    .await;
     has(&mut session(port).await, id).await
 }
 

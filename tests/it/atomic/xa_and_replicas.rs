@@ -8,6 +8,7 @@ use super::{SETTLED, comes_to};
 use crate::cluster::{Cluster, connect, try_connect};
 use crate::failures::Victim;
 use crate::objects::run;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
@@ -23,11 +24,10 @@ async fn crash_in(cluster: &Cluster, before: &[&str], last: &'static str) -> Con
     tokio::spawn(async move { writer.query_drop(last).await });
     comes_to(&mut c, WAITING, 1).await;
     Victim::of(cluster, "s1").kill_and_start();
-    let until = Instant::now() + 2 * SETTLED;
-    while let Err(e) = try_connect(port, "root", "").await {
-        assert!(Instant::now() < until, "the server does not come back: {e}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the server has restarted", async || {
+        try_connect(port, "root", "").await.is_ok()
+    })
+    .await;
     session(port).await
 }
 
@@ -38,7 +38,7 @@ async fn prepared(c: &mut Conn) -> Vec<String> {
 
 /// The error at which a replica stops.
 async fn stops_with(replica: &mut Conn) -> u32 {
-    let until = Instant::now() + 2 * SETTLED;
+    let until = Instant::now() + SETTLED;
     loop {
         let status: Option<Row> = replica.query_first("SHOW SLAVE STATUS").await.unwrap();
         match status.as_ref().unwrap().get("Last_SQL_Errno").unwrap() {

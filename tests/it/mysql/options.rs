@@ -5,6 +5,7 @@ use crate::cluster::{connect, connect_as, error_of};
 use crate::configured::Configured;
 use crate::logins::{PASSWORD, users};
 use crate::server_options::{copies_need_no_primary_key, databases_have_one_default, run};
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
@@ -79,12 +80,10 @@ async fn mysql_servers_that_want_primary_keys_make_and_change_tables() {
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     run(&mut c, &[&format!("USE {}", database.unwrap())]).await;
     set("SET GLOBAL show_gipk_in_create_table_and_information_schema = 0").await;
-    for _ in 0..300 {
-        if c.query_drop("SELECT * FROM u").await.is_err() {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    eventually("the proxy notices the setting", async || {
+        c.query_drop("SELECT * FROM u").await.is_err()
+    })
+    .await;
     let (_, text) = error_of(&mut c, "SELECT * FROM u").await;
     assert!(text.contains("show_gipk"), "{text}");
 }

@@ -9,10 +9,8 @@ use crate::configured::{Configured, Server};
 use crate::folder::Folder;
 use crate::logins::{PASSWORD, users};
 use crate::objects::run;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
-
-const SETTLED: Duration = Duration::from_secs(30);
 
 /// The mode, the request at which the proxy dies, whether that still arrives, and whether the transaction
 /// stays. On MySQL, whose XA outlives crashes, mode `compensating` is `xa`.
@@ -62,14 +60,11 @@ async fn what_a_killed_proxy_left_on_mysql_is_ended() {
         }]);
         assert!(c.query_drop("COMMIT").await.is_err(), "{text}");
         let mut branches_come_to = async |count: usize| {
-            let until = Instant::now() + SETTLED;
-            while waiting(&mut behind[1], "TRUE").await.len() != count {
-                assert!(
-                    Instant::now() < until,
-                    "{mode}, {text}: not {count} branches"
-                );
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+            eventually(
+                &format!("{count} branches wait ({mode}, {text})"),
+                async || waiting(&mut behind[1], "TRUE").await.len() == count,
+            )
+            .await;
         };
         // There is no other proxy.
         branches_come_to(1).await;

@@ -3,8 +3,8 @@
 use super::{finish, jobs, run, start, wait};
 use crate::cluster::{Cluster, connect};
 use crate::shardctl::{fine, refused};
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
 
 #[tokio::test]
 async fn ids_are_not_given_a_second_time() {
@@ -84,11 +84,10 @@ async fn new_shards_of_a_start_join_one_after_the_other() {
     let cluster = cluster.restart(4, &[]);
     let mut c = connect(cluster.port).await;
     let shards = "SELECT COUNT(*) FROM shardwright.shards";
-    let until = Instant::now() + Duration::from_secs(30);
-    while c.query_first::<u32, _>(shards).await.unwrap() != Some(4) {
-        assert!(Instant::now() < until, "they do not join");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually("the new shards have joined", async || {
+        c.query_first(shards).await.unwrap() == Some(4)
+    })
+    .await;
     assert_eq!(super::counts(&cluster, 4, "z.r").await, [2; 4]);
     cluster.stop();
 }

@@ -3,9 +3,9 @@
 use super::{finish, jobs, run, wait};
 use crate::cluster::{Cluster, connect};
 use crate::shardctl::fine;
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
-use std::time::Duration;
 
 /// A server of another cluster follows the first shard of this one from here on.
 async fn follow(source: u16, replica: &mut Conn) {
@@ -43,14 +43,16 @@ async fn copying_waits_for_replicas() {
     ];
     run(&mut c, &statements).await;
     let count = "SELECT COUNT(*) FROM late.t";
-    while replica.query_first::<u64, _>(count).await.ok().flatten() != Some(20_000) {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the replica has caught up", async || {
+        replica.query_first::<u64, _>(count).await.ok().flatten() == Some(20_000)
+    })
+    .await;
     run(&mut replica, &["FLUSH TABLES WITH READ LOCK"]).await;
     run(&mut c, &["INSERT INTO late.t VALUES (0)"]).await;
-    while behind_s(&mut replica).await < Some(3) {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually("the replica lags", async || {
+        behind_s(&mut replica).await >= Some(3)
+    })
+    .await;
 
     let spread = [
         "reshard",

@@ -4,10 +4,11 @@ use super::load::Load;
 use super::run;
 use crate::cluster::{Cluster, connect, error_of};
 use crate::shardctl::{fine, json, refused};
+use crate::wait::eventually;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 fn shards(cluster: &Cluster) -> Vec<String> {
@@ -208,7 +209,7 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
 type Held = (Instant, Instant);
 
 /// Takes a named lock and gives it back, again and again.
-async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>) -> Vec<Held> {
+async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -> Vec<Held> {
     let (mut c, mut held) = (connect(port).await, Vec::new());
     while !stop.load(Ordering::Relaxed) {
         let got: Result<Option<u8>, _> = c.query_first("SELECT GET_LOCK('one at a time', 5)").await;
@@ -228,6 +229,7 @@ async fn holds_a_lock(port: u16, stop: Arc<AtomicBool>) -> Vec<Held> {
             c.query_first("SELECT RELEASE_LOCK('one at a time')").await;
         if matches!(given, Ok(Some(Some(1)))) {
             held.push((from, until));
+            count.fetch_add(1, Ordering::Relaxed);
         }
     }
     held
@@ -249,11 +251,20 @@ async fn the_first_shard_leaves_and_named_locks_have_another_keeper() {
     ];
     run(&mut c, &make).await;
     let stop = Arc::new(AtomicBool::new(false));
-    let all = (0..6).map(|_| tokio::spawn(holds_a_lock(cluster.port, stop.clone())));
+    let count = Arc::new(AtomicU32::new(0));
+    let all = (0..6).map(|_| tokio::spawn(holds_a_lock(cluster.port, stop.clone(), count.clone())));
     let all: Vec<_> = all.collect();
+    let more_locks = async || {
+        let before = count.load(Ordering::Relaxed);
+        eventually("the lock is acquired repeatedly", async || {
+            count.load(Ordering::Relaxed) > before + 100
+        })
+        .await;
+    };
+    more_locks().await;
     fine(&cluster, &["shard", "remove", "s1", "--drain", "--yes"]);
     let left = Instant::now();
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    more_locks().await;
     stop.store(true, Ordering::Relaxed);
     let mut held = Vec::new();
     for session in all {

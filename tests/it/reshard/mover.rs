@@ -5,9 +5,9 @@ use crate::binaries::SHARDWRIGHT;
 use crate::cluster::connect;
 use crate::peers::{Many, signal};
 use crate::shardctl::{fine, json, refused};
+use crate::wait::eventually;
 use mysql_async::prelude::Queryable;
 use std::process::{Child, Command};
-use std::time::Duration;
 
 struct Mover(Child);
 
@@ -25,9 +25,10 @@ async fn a_mover_moves_rows_for_those_with_clients() {
     // A mover takes the configuration file of a proxy; this one has ended.
     let configured = many.add_with("mover", "", true);
     signal("-TERM", configured.pid());
-    while !json(cluster, &["proxy", "list"])[1].is_null() {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the proxy has left", async || {
+        json(cluster, &["proxy", "list"])[1].is_null()
+    })
+    .await;
     let file = configured.file();
     let mover = Command::new(SHARDWRIGHT)
         .args(["mover", "--config", file.to_str().unwrap()])
@@ -78,7 +79,8 @@ async fn a_mover_moves_rows_for_those_with_clients() {
 }
 
 async fn wait_for_it(many: &Many) {
-    while json(&many.first, &["proxy", "list"])[1]["mover"] != true {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the mover has registered", async || {
+        json(&many.first, &["proxy", "list"])[1]["mover"] == true
+    })
+    .await;
 }

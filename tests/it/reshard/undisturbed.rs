@@ -5,18 +5,16 @@ use super::run;
 use crate::cluster::{Cluster, connect};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
-
-/// Far less than the five seconds for which a copy waits for a lock.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+use std::time::Duration;
 
 async fn is_not_kept_waiting(c: &mut Conn, sql: &str) {
+    // Far less than the five seconds for which the backfill waits for a lock.
+    run(c, &["SET innodb_lock_wait_timeout = 2"]).await;
     for _ in 0..10 {
-        let began = Instant::now();
         run(c, &[sql]).await;
-        assert!(began.elapsed() < WAIT_MAX, "{sql}: {:?}", began.elapsed());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    run(c, &["SET innodb_lock_wait_timeout = DEFAULT"]).await;
 }
 
 /// On a cluster with the shards s1 and s2.

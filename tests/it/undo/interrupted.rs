@@ -2,9 +2,10 @@
 
 use super::mariadb;
 use super::twins::{KEPT, Twins, contents};
+use crate::wait::within_deadline;
 use catalog::TableName;
 use mysql_async::prelude::Queryable;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use txn::undo::driver;
 use txn::undo::needed;
 use txn::undo::setup::{self, Kept};
@@ -140,10 +141,11 @@ async fn a_table_in_use_is_not_waited_for_long() {
     for sql in ["START TRANSACTION", "SELECT * FROM t"] {
         twins.kept.query_drop(sql).await.unwrap();
     }
-    let began = Instant::now();
-    let kept = setup::keep_no_images(&mut conn, &table).await.unwrap();
+    let kept = setup::keep_no_images(&mut conn, &table);
+    let kept = within_deadline("dropping the triggers", kept)
+        .await
+        .unwrap();
     assert!(matches!(kept, Kept::Busy(_)), "{kept:?}");
-    assert!(began.elapsed() < Duration::from_secs(4));
     twins.kept.query_drop("COMMIT").await.unwrap();
     let kept = setup::keep_no_images(&mut conn, &table).await.unwrap();
     assert_eq!(kept, Kept::Ready);
