@@ -26,6 +26,7 @@ mod upgrade;
 mod xa_and_replicas;
 
 use crate::cluster::{connect_as, error_of};
+use crate::wait::DEADLINE;
 use bed::{Bed, keys};
 use line::{Act, Trap};
 use mysql_async::Conn;
@@ -33,7 +34,7 @@ use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
 /// Until all that was left behind is ended.
-const SETTLED: Duration = Duration::from_secs(20);
+const SETTLED: Duration = DEADLINE;
 
 /// How long a request may be on its way whose sender is dead.
 const ON_ITS_WAY: Duration = Duration::from_millis(300);
