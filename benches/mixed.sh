@@ -23,6 +23,7 @@ p99() { bench oltp_point_select 64 run | awk '/99th/ { print $3 }'; }
 for mode in shared exclusive; do
   n=1; [ $mode = exclusive ] && n=0
   "$bin" quickstart --shards 1 --dir "$dir/$mode" --mysql-port $port --admin-port $admin --no-demo --detach \
+    --shard-option max-connections=1000 \
     --shared-connections $n --connections 96 >/dev/null
   mariadb --no-defaults -h127.0.0.1 -P$port -uroot -e \
     "CREATE DATABASE sbtest; CREATE SHARDING RULE FOR sbtest.sbtest1 HASH (id)"

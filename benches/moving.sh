@@ -10,7 +10,10 @@ stop() {
 }
 trap stop EXIT
 
-quickstart() { "$bin/shardwright" quickstart --dir "$dir/q" --shard-option innodb-buffer-pool-size=512M "$@"; }
+quickstart() {
+  "$bin/shardwright" quickstart --dir "$dir/q" --shard-option innodb-buffer-pool-size=512M \
+    --shard-option max-connections=1000 --connections 64 "$@"
+}
 ctl() { "$bin/shardctl" --endpoint "127.0.0.1:$admin" "$@"; }
 sql() { mariadb --no-defaults -h127.0.0.1 -uroot -P"${2:-$port}" -N -e "$1"; }
 port_of() { cat "$dir/q/shards/$1/port"; }

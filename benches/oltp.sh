@@ -22,6 +22,7 @@ stop() {
 }
 trap stop EXIT
 "$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port $port --admin-port $admin --no-demo --detach \
+  --shard-option max-connections=1000 \
   --connections 300 >/dev/null
 sport=$(cat "$dir/q/shards/s1/port")
 ppid=$(cat "$dir/q/quickstart.pid") spid=$(cat "$dir/q/shards/s1/pid")

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Clients that start at once over the default pool: the same sysbench run against the server itself and through
+# Clients that start at once over a pool of 64: the same sysbench run against the server itself and through
 # Shardwright, as ratios. A run is made of slices of two seconds, in turn: machines change their speed within seconds.
 #
 #   benches/pool.sh [-c "64 200"] [-m "disable auto"] [-s seconds] [-r runs] [-t sharded|single] [-b]
@@ -22,7 +22,8 @@ stop() {
   rm -rf "$dir"
 }
 trap stop EXIT
-"$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port $port --admin-port 23080 --no-demo --detach >/dev/null
+"$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port $port --admin-port 23080 --no-demo --detach \
+  --shard-option max-connections=1000 --connections 64 >/dev/null
 sport=$(cat "$dir/q/shards/s1/port")
 sql() { mariadb --no-defaults -h127.0.0.1 -P"$port" -uroot -e "$1"; }
 run() { # port mode threads command

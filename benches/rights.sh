@@ -18,6 +18,7 @@ dir=$(mktemp -d)
 port=23507
 trap '"$bin" quickstart --stop --dir "$dir/q" >/dev/null || true; rm -rf "$dir"' EXIT
 "$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port $port --admin-port 23580 --no-demo --detach \
+  --shard-option max-connections=1000 \
   --connections "$pool" >/dev/null
 server=$(cat "$dir/q/shards/s1/port")
 sql() { mariadb --no-defaults -h127.0.0.1 -P$port -uroot "$@"; }

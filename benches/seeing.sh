@@ -21,7 +21,8 @@ stop() {
   rm -rf "$dir"
 }
 trap stop EXIT
-"$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port 24307 --admin-port 24080 --no-demo --detach >/dev/null
+"$bin" quickstart --shards 1 --dir "$dir/q" --mysql-port 24307 --admin-port 24080 --no-demo --detach \
+  --shard-option max-connections=1000 --connections 64 >/dev/null
 shard=$(cat "$dir/q/shards/s1/port")
 password=$(printf %s bench | "$bin" hash-password 2>/dev/null)
 proxy() { # name binary port admin more

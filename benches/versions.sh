@@ -24,6 +24,7 @@ run() { # port mode threads command
 }
 start() { # binary name port
   "$1" quickstart --shards 1 --dir "$dir/$2" --mysql-port "$3" --admin-port $(($3 + 1)) --no-demo --detach \
+    --shard-option max-connections=1000 \
     --connections 300 >/dev/null
   sql() { mariadb --no-defaults -h127.0.0.1 -P"$1" -uroot -e "$2"; }
   sql "$3" "CREATE DATABASE sbtest"

@@ -231,11 +231,13 @@ impl OwnAccounts {
             return;
         };
         let incarnation = here.incarnation;
-        here.granted.retain(|id, _| {
-            let is_it = |n: &AccountName| (n.incarnation, n.id) == (incarnation, *id);
-            there.iter().any(is_it)
-        });
-        here.logins.retain(|id| here.granted.contains_key(&id));
+        let exists = |id| {
+            there
+                .iter()
+                .any(|n| (n.incarnation, n.id) == (incarnation, id))
+        };
+        here.granted.retain(|id, _| exists(*id));
+        here.logins.retain(exists);
     }
 }
 

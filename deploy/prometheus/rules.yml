@@ -66,7 +66,7 @@ groups:
           severity: warning
         annotations:
           summary: "Statements wait for connections to shard {{ $labels.shard }}"
-          description: "Long transactions hold them, or pool.connections_per_shard is too low."
+          description: "Long transactions hold them, or the server's max_connections is too low."
       - alert: ShardwrightJobStuck
         expr: shardwright_jobs > 0
         for: 1h
@@ -83,3 +83,18 @@ groups:
         annotations:
           summary: "Tables on the shards are not what the catalog says"
           description: "`shardctl inspect` names them."
+      - alert: ShardwrightBackgroundTaskFailing
+        expr: increase(shardwright_task_restarts_total[10m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Background task {{ $labels.task }} panicked and was restarted"
+          description: "Report the proxy's log as a bug."
+      - alert: ShardwrightRecoveryStalled
+        expr: time() - shardwright_task_last_success_timestamp_seconds{task="transaction_recovery"} > 60
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Transaction recovery has not scanned all shards for two minutes"
+          description: "In-doubt transactions keep their locks. Check SHOW SHARDS and the proxy's log."

@@ -485,10 +485,7 @@ async fn a_proxy_that_does_not_answer_ends_nobody() {
 /// Provokes deadlocks one after the other and says how long each stood; SHARDWRIGHT_DEADLOCKS is how many.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadlocks_are_found_repeatedly() {
-    let count = std::env::var("SHARDWRIGHT_DEADLOCKS")
-        .ok()
-        .and_then(|n| n.parse().ok());
-    let count: usize = count.unwrap_or(10);
+    let count: usize = crate::tier::count("SHARDWRIGHT_DEADLOCKS", 2, 10);
     let (_proxies, [mut a, mut b]) = sessions::<2>().await;
     let mut times = Vec::new();
     for _ in 0..count {

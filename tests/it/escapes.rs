@@ -15,7 +15,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::Duration;
 
-/// Statements of an ordinary run.
+/// Statements of a soak run.
 const STATEMENTS: usize = 20_000;
 /// Statements of a session; what it set or made is gone then.
 const SESSION: usize = 40;

@@ -18,7 +18,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// Rounds of an ordinary run.
+/// Rounds of a soak run.
 const ROUNDS: u64 = 120;
 /// Rows of the table, before any write of the test.
 const ROWS: u64 = 400;

@@ -22,7 +22,7 @@ use mysql_async::{Conn, Params};
 use schema::TABLES;
 use std::ops::Range;
 
-/// Seeds of an ordinary run.
+/// Seeds of a soak run.
 const SEEDS: Range<u64> = 1..7;
 /// Statements of each.
 const STATEMENTS: usize = 250;

@@ -48,7 +48,11 @@ impl Replica {
         let server = command("mariadbd")
             .args([format!("--port={port}"), format!("--server-id={port}")])
             .args(["--bind-address=127.0.0.1", "--socket=s", "--user=root"])
-            .args(["--log-bin=binlog", "--binlog-format=ROW"])
+            .args([
+                "--log-bin=binlog",
+                "--binlog-format=ROW",
+                "--skip-name-resolve",
+            ])
             .spawn()
             .unwrap();
         eventually("the replica runs", async || {

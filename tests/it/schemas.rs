@@ -2,7 +2,7 @@
 //! plain server. Answers agree in everything that a client sees, or the proxy refuses; refusals are counted.
 //!
 //! An ordinary run takes two shards (TPC-H and TPC-C four too) and a part of the statements that templates
-//! make; `make compare` runs all of them.
+//! make; `make soak PARTS=compare` runs all of them.
 //! SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA] chooses, e.g. `4:tpch`, and then all statements run.
 
 #[cfg(feature = "benchmark-queries")]

@@ -2,7 +2,7 @@
 //! needs no privileges. Transactions fail as a whole, and go on when there is room again.
 
 use super::Bed;
-use super::losses::TRANSACTIONS;
+use super::losses::transactions;
 use crate::objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
@@ -43,13 +43,16 @@ async fn a_full_shard_leaves_no_transaction_in_part() {
         fill(&mut bed.behind[1]).await;
         let mut calls = 0;
         // Pages that tables have already take some more rows.
-        while bed.lose(proxy.port, []).await == TRANSACTIONS {
+        while bed.lose(proxy.port, []).await == transactions() {
             calls += 1;
-            assert!(calls < 20, "{mode}: no transaction has failed");
+            assert!(
+                calls * transactions() < 4_000,
+                "{mode}: no transaction has failed"
+            );
         }
         run(&mut bed.behind[1], &["DROP DATABASE ballast"]).await;
         let until = std::time::Instant::now() + super::SETTLED;
-        while bed.lose(proxy.port, []).await < TRANSACTIONS {
+        while bed.lose(proxy.port, []).await < transactions() {
             assert!(
                 std::time::Instant::now() < until,
                 "{mode}: transactions still fail"

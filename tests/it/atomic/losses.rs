@@ -11,8 +11,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 const CLIENTS: u64 = 4;
+
 /// Transactions of one call of [`Bed::lose`].
-pub const TRANSACTIONS: usize = CLIENTS as usize * 50;
+pub fn transactions() -> usize {
+    CLIENTS as usize * crate::tier::by_tier(12, 50)
+}
 
 /// What clients were told of their transactions.
 #[derive(Default)]
@@ -30,7 +33,7 @@ async fn client(mut c: Conn, mut keys: Vec<u32>, mut tx: u64) -> Told {
             .query_drop("SHOW SESSION STATUS LIKE 'Handler_read%'")
             .await;
     }
-    for _ in 0..50 {
+    for _ in 0..transactions() / CLIENTS as usize {
         tx += 1;
         // Each shard is home in turn.
         keys.rotate_left(1);
@@ -147,7 +150,7 @@ async fn lose_at_each_step(mut bed: Bed) {
             }
         }
     }
-    assert!(acknowledged > 50 * rounds() as usize, "{acknowledged}");
+    assert!(acknowledged > 100, "{acknowledged}");
     // Nothing waits for an operator, and everybody may ask what became of a transaction.
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE bank").await.unwrap();

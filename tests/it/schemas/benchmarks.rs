@@ -1,7 +1,7 @@
 //! The Join Order Benchmark and TPC-DS over sharded tables, beside one plain server. Nothing may be refused.
 //!
 //! `tests/compare/benchmarks.sh` fetches their text into the folder that SHARDWRIGHT_BENCHMARKS names;
-//! `make compare` does both.
+//! `make soak PARTS=compare` does both.
 
 mod conditions;
 mod rows;
