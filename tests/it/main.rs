@@ -97,6 +97,7 @@ mod sessions;
 mod shardctl;
 mod sizes;
 mod stored_functions;
+mod syntax;
 mod telling;
 mod transactions;
 mod triggers;

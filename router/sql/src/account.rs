@@ -160,13 +160,11 @@ fn list(c: &mut Cursor<'_>) -> Read<Vec<NamedUser>> {
     Ok(out)
 }
 
-fn named(c: &mut Cursor<'_>) -> Read<NamedUser> {
+pub(crate) fn named(c: &mut Cursor<'_>) -> Read<NamedUser> {
     let own = c.is_word("CURRENT_USER");
     let name = c.name_or_string().ok_or(SYNTAX)?;
     if own {
-        if c.is_op(Op::LParen) {
-            c.skip_group().ok_or(SYNTAX)?;
-        }
+        c.eat_empty_parentheses();
         return Ok(NamedUser {
             name: None,
             host: None,

@@ -173,8 +173,26 @@ impl<'a> Cursor<'a> {
         self.spelling().or_else(|| self.string())
     }
 
-    /// Takes `( name, name, ... )`; a length or direction behind a name is skipped.
+    /// Takes `( name, name, ... )`. On failure the cursor is at the offending token.
     pub fn name_list(&mut self) -> Option<Vec<String>> {
+        self.eat_op(Op::LParen).then_some(())?;
+        let mut names = vec![self.spelling()?];
+        while self.eat_op(Op::Comma) {
+            names.push(self.spelling()?);
+        }
+        self.eat_op(Op::RParen).then_some(names)
+    }
+
+    /// Takes `()` if it comes next.
+    pub(crate) fn eat_empty_parentheses(&mut self) -> bool {
+        let yes = self.is_op(Op::LParen) && self.at(self.index + 1).is_op(Op::RParen);
+        self.index += 2 * usize::from(yes);
+        yes
+    }
+
+    /// Takes the column list of a key and skips whatever follows each name (length, direction). Only for
+    /// text that a server parses too.
+    pub(crate) fn key_columns(&mut self) -> Option<Vec<String>> {
         let list = self.names_with_lengths()?;
         list.into_iter().map(|(name, _)| name).collect()
     }

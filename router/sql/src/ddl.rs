@@ -152,7 +152,7 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
 }
 
 /// `a, b.c`, up to whatever follows.
-fn object_list(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
+pub(crate) fn object_list(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
     let mut out = vec![c.object_name()?];
     while c.eat_op(Op::Comma) {
         out.push(c.object_name()?);
@@ -361,12 +361,23 @@ fn begins_query(mut c: Cursor<'_>) -> bool {
     is_with || c.eat_one(&["SELECT", "TABLE", "VALUES"]).is_some()
 }
 
+/// True if a table comment begins with SHARD BY.
+fn is_rule_text(comment: &str) -> bool {
+    let mut words = comment.split_ascii_whitespace();
+    let mut is_next = |word| words.next().is_some_and(|w| w.eq_ignore_ascii_case(word));
+    is_next("SHARD") && is_next("BY")
+}
+
 /// The rule in a table comment such as 'shard by hash(user_id)'.
 fn comment_rule(text: &str, at: usize, folds: bool) -> Result<Option<Rule>, ClauseError> {
     let mode = crate::LexMode::default();
     let flavor = crate::Flavor::default().with_lower_case_names(folds);
     let Ok(l) = crate::Lexed::new(text.as_bytes(), mode, flavor) else {
-        return Ok(None);
+        let expected = "a complete SHARD BY clause in the table comment";
+        return match is_rule_text(text) {
+            true => Err(ClauseError { at, expected }),
+            false => Ok(None),
+        };
     };
     let mut c = Cursor::new(text.as_bytes(), &l.tokens, mode);
     if !c.eat_all(&["SHARD", "BY"]) {
@@ -391,6 +402,10 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
             temporary,
         };
         return Some(whole(c, drop));
+    }
+    if temporary && !c.is_word("SEQUENCE") {
+        let (at, expected) = (c.position(), "TABLE or SEQUENCE after DROP TEMPORARY");
+        return Some(Err(ClauseError { at, expected }));
     }
     if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
         let if_exists = c.eat_all(&["IF", "EXISTS"]);
@@ -418,6 +433,10 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         "PACKAGE",
     ])?;
     c.eat_all(&["IF", "EXISTS"]);
+    if kind == "TRIGGER" {
+        let name = c.trigger_name()?;
+        return Some(whole(c, Ddl::Routine(name)));
+    }
     routine_named(c, kind).map(Ok)
 }
 

@@ -135,7 +135,7 @@ fn transaction(c: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
     c.next();
     let (mut isolation, mut read_only) = (None, None);
     loop {
-        if c.eat_all(&["ISOLATION", "LEVEL"]) {
+        if isolation.is_none() && c.eat_all(&["ISOLATION", "LEVEL"]) {
             let level = [
                 (&["READ", "UNCOMMITTED"][..], "READ UNCOMMITTED"),
                 (&["READ", "COMMITTED"], "READ COMMITTED"),
@@ -143,9 +143,9 @@ fn transaction(c: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
                 (&["SERIALIZABLE"], "SERIALIZABLE"),
             ];
             isolation = Some(level.iter().find(|(w, _)| c.eat_all(w))?.1.to_string());
-        } else if c.eat_all(&["READ", "ONLY"]) {
+        } else if read_only.is_none() && c.eat_all(&["READ", "ONLY"]) {
             read_only = Some(true);
-        } else if c.eat_all(&["READ", "WRITE"]) {
+        } else if read_only.is_none() && c.eat_all(&["READ", "WRITE"]) {
             read_only = Some(false);
         } else {
             return None;

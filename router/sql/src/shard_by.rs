@@ -3,6 +3,7 @@
 mod written;
 
 use crate::cursor::Cursor;
+use crate::ddl::whole;
 use crate::ident::ObjectName;
 use crate::lexer::{Op, TokenKind};
 
@@ -174,7 +175,8 @@ pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
         });
     };
     let mut with = None;
-    if c.eat("WITH") {
+    let has_key = !matches!(by, ShardBy::Reference | ShardBy::Single { .. });
+    if has_key && c.eat("WITH") {
         let name = c.object_name();
         with = Some(want(c, name, "WITH names the table whose group is joined")?);
     }
@@ -187,7 +189,7 @@ fn columns(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
     want(
         c,
         list,
-        "the sharding key in parentheses, for example (user_id)",
+        "the sharding key: column names in parentheses, for example (user_id); expressions are not supported",
     )
 }
 
@@ -254,6 +256,7 @@ fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> 
     let yes = c.eat_all(&["VALUES", "IN"]);
     need(c, yes, "VALUES IN (values), or DEFAULT")?;
     let mut values = Vec::new();
+    need(c, c.is_op(Op::LParen), "values in parentheses")?;
     let tuples = c
         .peek_at(1)
         .is_some_and(|t| t.kind == TokenKind::Op(Op::LParen));
@@ -341,7 +344,8 @@ pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement,
         let token = c.peek().filter(|t| t.kind == TokenKind::Int);
         let id = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
         let id = want(&c, id, "the number of a DDL job (SHOW DDL JOBS lists them)");
-        return Some(id.map(|id| RuleStatement::CancelJob { id }));
+        c.next();
+        return Some(id.and_then(|id| whole(c, RuleStatement::CancelJob { id })));
     }
     if c.is_word("ALTER") {
         return reshard(c);

@@ -1,6 +1,9 @@
 //! SHOW, DESCRIBE and the statements about Shardwright itself.
 
 use crate::cursor::Cursor;
+use crate::ddl::whole;
+use crate::shard_by::{ClauseError, need, want};
+use crate::{Op, TokenKind};
 
 /// Where the answer comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,7 +83,41 @@ pub enum Diagnostics {
 }
 
 /// Reads SHOW, DESC or DESCRIBE of a table; `None` for anything else.
-pub fn parse(mut c: Cursor<'_>) -> Option<Show> {
+pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
+    let mut at = c;
+    if at.eat("SHOW")
+        && let Some(show) = local(&mut at)
+    {
+        return Some(show.and_then(|show| whole(at, show)));
+    }
+    let mut at = c;
+    let show = of_servers(&mut at)?;
+    // Listings of the database `shardwright` reach no server.
+    let is_listing = c.is_word("SHOW") && matches!(show, Show::Table { .. } | Show::Database(_));
+    Some(
+        match is_listing && !at.is_word("LIKE") && !at.is_word("WHERE") {
+            true => whole(at, show),
+            false => Ok(show),
+        },
+    )
+}
+
+/// Parses the SHOW statements that the proxy answers itself, and that take no condition.
+fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
+    let full = c.eat_all(&["FULL", "PROCESSLIST"]);
+    if full || c.eat("PROCESSLIST") {
+        return Some(Ok(Show::ProcessList { full }));
+    }
+    if c.eat("GRANTS") {
+        return Some(grants_of(c).map(|of| Show::Grants { of }));
+    }
+    match diagnostics(c) {
+        Some(kind) => Some(kind.map(Show::Diagnostics)),
+        None => own(c).map(Ok),
+    }
+}
+
+fn of_servers(c: &mut Cursor<'_>) -> Option<Show> {
     if c.eat_one(&["DESC", "DESCRIBE", "EXPLAIN"]).is_some() {
         let table = c.object_name()?;
         // DESC table [column]; anything longer explains a statement.
@@ -89,24 +126,15 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Show> {
     if !c.eat("SHOW") {
         return None;
     }
-    if let Some(own) = own(&mut c) {
-        return Some(own);
-    }
-    if let Some(of_shard) = of_shard(c) {
+    if let Some(of_shard) = of_shard(*c) {
         return Some(of_shard);
     }
-    if let Some(status) = status(c) {
+    if let Some(status) = status(*c) {
         return Some(status);
     }
-    if let Some(kind) = diagnostics(&mut c) {
-        return Some(Show::Diagnostics(kind));
-    }
-    let full = c.eat("FULL");
+    c.eat("FULL");
     c.eat_one(&["EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]);
-    let full = c.eat("FULL") || full;
-    if c.eat("PROCESSLIST") {
-        return Some(Show::ProcessList { full });
-    }
+    c.eat("FULL");
     if c.eat_one(&["COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS"])
         .is_some()
     {
@@ -120,13 +148,8 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Show> {
     if c.eat_one(&["DATABASES", "SCHEMAS"]).is_some() {
         return Some(Show::Databases);
     }
-    if c.eat("GRANTS") {
-        return Some(Show::Grants {
-            of: grants_of(&mut c),
-        });
-    }
     if c.eat("CREATE") {
-        return create(&mut c);
+        return create(c);
     }
     let tables = c.eat("TABLES");
     if tables
@@ -181,17 +204,36 @@ fn status(mut c: Cursor<'_>) -> Option<Show> {
     })
 }
 
-fn diagnostics(c: &mut Cursor<'_>) -> Option<Diagnostics> {
-    if c.is_word("COUNT") {
-        return Some(match c.is_word_at(4, "ERRORS") {
-            true => Diagnostics::ErrorCount,
-            false => Diagnostics::WarningCount,
-        });
+fn diagnostics(c: &mut Cursor<'_>) -> Option<Result<Diagnostics, ClauseError>> {
+    if c.eat("COUNT") {
+        let has_star = c.eat_op(Op::LParen) && c.eat_op(Op::Star) && c.eat_op(Op::RParen);
+        let kind = match c.eat_one(&["WARNINGS", "ERRORS"]).filter(|_| has_star) {
+            Some("ERRORS") => Some(Diagnostics::ErrorCount),
+            word => word.map(|_| Diagnostics::WarningCount),
+        };
+        return Some(want(c, kind, "COUNT(*) WARNINGS or COUNT(*) ERRORS"));
     }
-    if c.eat("WARNINGS") {
-        return Some(Diagnostics::Warnings);
+    let kind = match c.eat_one(&["WARNINGS", "ERRORS"])? {
+        "ERRORS" => Diagnostics::Errors,
+        _ => Diagnostics::Warnings,
+    };
+    Some(limit(c).map(|()| kind))
+}
+
+/// Takes an optional LIMIT clause.
+fn limit(c: &mut Cursor<'_>) -> Result<(), ClauseError> {
+    let integer = |c: &mut Cursor<'_>| {
+        let at = *c;
+        let is_integer = c.next().is_some_and(|t| t.kind == TokenKind::Int);
+        need(&at, is_integer, "an integer")
+    };
+    if c.eat("LIMIT") {
+        integer(c)?;
+        if c.eat_op(Op::Comma) || c.eat("OFFSET") {
+            integer(c)?;
+        }
     }
-    c.eat("ERRORS").then_some(Diagnostics::Errors)
+    Ok(())
 }
 
 fn own(c: &mut Cursor<'_>) -> Option<Show> {
@@ -214,9 +256,16 @@ fn own(c: &mut Cursor<'_>) -> Option<Show> {
 }
 
 /// The user behind FOR; `None` for the session's own.
-fn grants_of(c: &mut Cursor<'_>) -> Option<String> {
-    let own = !c.eat("FOR") || c.is_word("CURRENT_USER") || c.is_word("CURRENT_ROLE");
-    (!own).then(|| c.name_or_string())?
+fn grants_of(c: &mut Cursor<'_>) -> Result<Option<String>, ClauseError> {
+    if !c.eat("FOR") {
+        return Ok(None);
+    }
+    if c.eat("CURRENT_ROLE") {
+        c.eat_empty_parentheses();
+        return Ok(None);
+    }
+    let user = crate::account::named(c).ok();
+    want(c, user.map(|user| user.name), "a user name")
 }
 
 fn create(c: &mut Cursor<'_>) -> Option<Show> {
@@ -246,7 +295,7 @@ mod tests {
 
     fn p(sql: &str) -> Option<Show> {
         let l = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
-        parse(Cursor::new(sql.as_bytes(), &l.tokens, LexMode::default()))
+        parse(Cursor::new(sql.as_bytes(), &l.tokens, LexMode::default())).map(Result::unwrap)
     }
 
     #[test]

@@ -2,13 +2,13 @@
 
 use crate::account::AccountStatement;
 use crate::cursor::Cursor;
-use crate::ddl::{Ddl, whole};
+use crate::ddl::{Ddl, object_list, whole};
 use crate::diagnostics::GetDiagnostics;
 use crate::insert::Insert;
 use crate::load::Load;
 use crate::resolve::Resolve;
 use crate::set::Set;
-use crate::shard_by::{ClauseError, RuleStatement};
+use crate::shard_by::{ClauseError, RuleStatement, need};
 use crate::show::Show;
 use crate::transaction::Transaction;
 use crate::{LexMode, Lexed, Op, Token, TokenKind};
@@ -193,8 +193,7 @@ fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
     }
     c.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
     if c.eat_one(&["TABLES", "TABLE"]).is_some() {
-        while c.object_name().is_some() && c.eat_op(Op::Comma) {}
-        return c.at_end();
+        return c.at_end() || object_list(&mut c).is_some() && c.at_end();
     }
     let kinds = ["PRIVILEGES", "STATUS", "HOSTS", "USER_RESOURCES"];
     while c.eat_one(&kinds).is_some() || c.eat_all(&["QUERY", "CACHE"]) {
@@ -243,7 +242,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         if at.eat("SHARD") {
             return Some(Statement::ExplainShard(at.index));
         }
-        if let Some(show) = crate::show::parse(c) {
+        if let Some(Ok(show)) = crate::show::parse(c) {
             return Some(Statement::Show(show));
         }
         let statement = explained(at);
@@ -258,38 +257,54 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         return Some(Statement::Explain(explained(at)));
     }
     if at.is_word("SHOW") {
-        return Some(crate::show::parse(c).map_or(Statement::Other, Statement::Show));
+        let show =
+            crate::show::parse(c).map(|s| s.map_or_else(Statement::BadClause, Statement::Show));
+        return Some(show.unwrap_or(Statement::Other));
     }
-    if at.eat("PREPARE") {
-        at.name();
-        at.eat("FROM");
-        let text = at.string();
-        return Some(Statement::SqlPrepare(text.filter(|_| at.at_end())));
+    if let Some(dynamic) = dynamic_sql(c) {
+        return Some(dynamic.unwrap_or_else(Statement::BadClause));
     }
-    if at.eat_all(&["EXECUTE", "IMMEDIATE"]) {
-        let text = at.string();
-        let is_whole = at.at_end() || at.is_word("USING");
-        return Some(Statement::ExecuteImmediate(text.filter(|_| is_whole)));
-    }
-    if at.is_word("EXECUTE")
-        || at.is_word("DEALLOCATE")
-        || at.is_word("DROP") && at.is_word_at(1, "PREPARE")
-    {
-        return Some(Statement::SqlExecute);
+    if at.eat_all(&["START", "TRANSACTION"]) {
+        // The well-formed ones were recognised earlier.
+        let expected = "WITH CONSISTENT SNAPSHOT, READ ONLY or READ WRITE, separated by commas";
+        let at = at.position();
+        return Some(Statement::BadClause(ClauseError { at, expected }));
     }
     if at.is_word("GET") {
         let asked = crate::diagnostics::parse(at).map(Box::new);
         return Some(Statement::GetDiagnostics(asked));
     }
-    if at.eat("LOCK") && at.eat_one(&["TABLES", "TABLE"]).is_some() {
-        return Some(Statement::LockTables);
+    if at.eat("LOCK") {
+        return at
+            .eat_one(&["TABLES", "TABLE"])
+            .map(|_| Statement::LockTables);
     }
     if at.eat("UNLOCK") {
-        at.eat_one(&["TABLES", "TABLE"]);
-        let unlock = whole(at, Statement::UnlockTables);
+        let has_tables = at.eat_one(&["TABLES", "TABLE"]).is_some();
+        let unlock = need(&at, has_tables, "TABLES").and(whole(at, Statement::UnlockTables));
         return Some(unlock.unwrap_or_else(Statement::BadClause));
     }
     None
+}
+
+/// Parses PREPARE, EXECUTE and DEALLOCATE PREPARE; `None` for other statements.
+fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
+    if c.eat("PREPARE") {
+        let has_head = c.name().is_some() && c.eat("FROM");
+        let head = need(&c, has_head, "PREPARE name FROM text");
+        let text = c.string().filter(|_| c.at_end());
+        return Some(head.map(|()| Statement::SqlPrepare(text)));
+    }
+    if c.eat_all(&["EXECUTE", "IMMEDIATE"]) {
+        let text = c.string().filter(|_| c.at_end() || c.is_word("USING"));
+        return Some(Ok(Statement::ExecuteImmediate(text)));
+    }
+    if c.eat("DEALLOCATE") || c.is_word_at(1, "PREPARE") && c.eat("DROP") {
+        let has_name = c.eat("PREPARE") && c.name().is_some();
+        let head = need(&c, has_name, "DEALLOCATE PREPARE name");
+        return Some(head.and(whole(c, Statement::SqlExecute)));
+    }
+    c.is_word("EXECUTE").then_some(Ok(Statement::SqlExecute))
 }
 
 fn kill(mut c: Cursor<'_>) -> Statement {

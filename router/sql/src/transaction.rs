@@ -87,7 +87,8 @@ fn start(c: &mut Cursor<'_>) -> Option<Transaction> {
         } else {
             return None;
         }
-        if !c.eat_op(crate::Op::Comma) && !c.at_end() {
+        // A comma stands between two characteristics, and nowhere else.
+        if c.eat_op(crate::Op::Comma) == c.at_end() {
             return None;
         }
     }

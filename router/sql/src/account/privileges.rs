@@ -75,6 +75,8 @@ pub(super) fn read(c: &mut Cursor<'_>) -> Read<Granted> {
             break;
         }
     }
+    named.sort_unstable();
+    named.dedup();
     let has = |group: Group| {
         let in_group = |n: &&usize| PRIVILEGES[**n].1 == group;
         let wanted = PRIVILEGES.iter().filter(|p| p.1 == group && p.2).count();

@@ -215,8 +215,7 @@ fn is_rule_comment(mut c: Cursor<'_>) -> bool {
         return false;
     }
     c.eat_op(Op::Eq);
-    let text = c.string().unwrap_or_default().to_ascii_lowercase();
-    text.trim_start().starts_with("shard by")
+    c.string().is_some_and(|text| super::is_rule_text(&text))
 }
 
 /// The name of a column, which may have that of its table and database in front of it.
@@ -353,10 +352,10 @@ pub(super) fn foreign_keys(mut c: Cursor<'_>, end: usize) -> Vec<ForeignKeyClaus
             if !c.is_op(Op::LParen) {
                 c.name();
             }
-            columns = c.name_list().unwrap_or_default();
+            columns = c.key_columns().unwrap_or_default();
         } else if c.eat("REFERENCES") {
             if let Some(table) = c.object_name() {
-                let referred = c.name_list().unwrap_or_default();
+                let referred = c.key_columns().unwrap_or_default();
                 if c.eat("MATCH") {
                     c.next();
                 }

@@ -1,0 +1,72 @@
+//! Statements that the proxy parses itself.
+
+use crate::cluster::database;
+use crate::objects::run;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error};
+
+/// Asserts that every statement fails with `code`, and lists all that do not.
+pub async fn all_fail_with(c: &mut Conn, code: u16, statements: &[&str]) {
+    let mut wrong = Vec::new();
+    for sql in statements {
+        match c.query_drop(*sql).await {
+            Err(Error::Server(e)) if e.code == code => {}
+            other => wrong.push(format!("{sql}: {other:?}")),
+        }
+    }
+    assert!(wrong.is_empty(), "expected {code}: {wrong:#?}");
+}
+
+#[tokio::test]
+async fn no_token_is_ignored() {
+    let (mut c, db) = database().await;
+    let setup = [
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 1",
+        "CREATE VIEW w AS SELECT 1",
+        "PREPARE s FROM 'SHOW SHARDS'",
+    ];
+    run(&mut c, &setup).await;
+    let malformed = [
+        "CREATE TABLE a (id INT) SHARD BY LIST (id % 3) (PARTITION p VALUES IN (0) ON s1)",
+        "CREATE TABLE b (id INT) COMMENT 'shard by hash(id DIV 2)'",
+        "CREATE TABLE c (id INT) COMMENT 'shard by hash(`id)'",
+        "CREATE SHARDING RULE FOR r HASH (name(4))",
+        "CREATE SHARDING RULE FOR r HASH (id) ON (s1 s2)",
+        "CREATE SHARDING RULE FOR r LIST (id) (PARTITION p VALUES IN x (0)) ON s1)",
+        "CREATE SHARDING RULE FOR r SINGLE WITH t",
+        "ALTER TABLE missing RESHARD BY HASH (id + 1)",
+        "CANCEL DDL JOB 999998, 999999",
+        "SHOW SHARDS LIKE 's1'",
+        "SHOW SHARDED TABLES FROM other",
+        "SHOW PROCESSLIST WHERE Id = 1",
+        "SHOW GLOBAL PROCESSLIST",
+        "SHOW GRANTS FOR CURRENT_USER x",
+        "SHOW WARNINGS WHERE Code = 1",
+        "SHOW WARNINGS LIMIT 1, 2, 3",
+        "SHOW COUNT(*) TABLES",
+        "SHOW TABLES FROM shardwright LIMIT 1",
+        "PREPARE p 'SHOW SHARDS'",
+        "DEALLOCATE PREPARE s, p",
+        "UNLOCK",
+        "LOCK UNLOCK TABLES",
+        "SET TRANSACTION READ ONLY, READ WRITE",
+        "START TRANSACTION READ WRITE,",
+        "DROP TRIGGER g, h",
+        "DROP TEMPORARY VIEW w",
+        &format!("DROP TEMPORARY DATABASE {db}"),
+    ];
+    all_fail_with(&mut c, 1064, &malformed).await;
+    let unsupported = [
+        "GRANT INSERT, INSERT, INSERT ON * TO nobody",
+        "ALTER TABLE t COMMENT 'shard  by hash(v)'",
+    ];
+    all_fail_with(&mut c, 1235, &unsupported).await;
+    let valid = [
+        "SHOW WARNINGS LIMIT 1, 2;",
+        "SHOW GRANTS FOR CURRENT_USER()",
+        "DROP PREPARE s",
+        "DROP TRIGGER g;",
+    ];
+    run(&mut c, &valid).await;
+}
