@@ -228,7 +228,7 @@ impl Catalog {
             Effect::DropDatabase(name) => {
                 self.databases.remove(name);
                 self.tables_mut().retain(|t, _| t.database != *name);
-                self.rules.retain(|t, _| t.database != *name);
+                // Pending sharding rules stay: install scripts often begin with DROP DATABASE.
                 // One of this name that comes later is another database.
                 self.drop_grants(name);
             }
