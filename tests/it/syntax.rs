@@ -85,3 +85,31 @@ async fn a_sharding_rule_survives_drop_database() {
     let shown: Vec<(String, String)> = c.query("SHOW CREATE TABLE t").await.unwrap();
     assert!(shown[0].1.contains("SHARD BY HASH (id)"), "{shown:?}");
 }
+
+#[tokio::test]
+async fn alter_database_without_a_name_alters_the_current_one() {
+    let (mut c, db) = database().await;
+    let read = format!("SHOW CREATE DATABASE {db}");
+    for (options, expected) in [
+        ("CHARACTER SET latin2", "latin2"),
+        ("DEFAULT CHARSET = ascii", "ascii"),
+        ("collate utf8mb4_bin", "utf8mb4_bin"),
+        ("COMMENT 'remark'", "remark"),
+    ] {
+        run(&mut c, &[&format!("ALTER DATABASE {options}")]).await;
+        for mut shard in crate::objects::shards().await {
+            let shown: Vec<(String, String)> = shard.query(&read).await.unwrap();
+            assert!(shown[0].1.contains(expected), "{options}: {shown:?}");
+        }
+    }
+    // Privileges are checked on the current database too.
+    crate::users::databases(&["unnamed"])
+        .await
+        .query_drop("CREATE USER unnamed IDENTIFIED BY 'p'; GRANT ALL ON unnamed.* TO unnamed")
+        .await
+        .unwrap();
+    let mut owner = crate::users::log_in("unnamed", "p", "unnamed")
+        .await
+        .unwrap();
+    run(&mut owner, &["ALTER DATABASE CHARACTER SET latin2"]).await;
+}

@@ -78,7 +78,7 @@ pub enum AlterAction {
 /// Reads what follows ALTER.
 pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
     if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
-        return Some(Ddl::AlterDatabase(c.name()));
+        return Some(Ddl::AlterDatabase(database_name(c)));
     }
     c.eat_one(&["ONLINE", "IGNORE"]);
     c.eat("IGNORE");
@@ -110,6 +110,17 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
         c.next();
     }
     None
+}
+
+/// The name after ALTER DATABASE; `None` if the options follow at once.
+fn database_name(mut c: Cursor<'_>) -> Option<String> {
+    const RESERVED: [&str; 5] = ["DEFAULT", "CHARACTER", "CHAR", "COLLATE", "READ"];
+    // A database may have one of these names; an option follows it then.
+    const UNRESERVED: [&str; 3] = ["CHARSET", "COMMENT", "ENCRYPTION"];
+    let is_any = |n, words: &[&str]| words.iter().any(|w| c.is_word_at(n, w));
+    let option_follows = is_any(1, &RESERVED) || is_any(1, &UNRESERVED);
+    let is_option = is_any(0, &RESERVED) || is_any(0, &UNRESERVED) && !option_follows;
+    c.name().filter(|_| !is_option)
 }
 
 fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
