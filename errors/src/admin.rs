@@ -34,6 +34,12 @@ area! {
         "SET GLOBAL {variable} would change how shards work together; set it in the configuration file of \
          every shard's server, and look at shardctl inspect";
 
+    /// KILL USER, KILL QUERY ID, and KILL of other expressions. On a shard they would hit connections that
+    /// other clients use.
+    KillForm = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "this form of KILL is not supported; give a connection id from SHOW PROCESSLIST as an integer, a \
+         user variable, a parameter or CONNECTION_ID()";
+
     /// XA START and the other XA statements.
     Xa = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "XA statements are not supported: Shardwright coordinates transactions over shards itself; use \

@@ -6,13 +6,13 @@
 mod dynamic;
 mod explain;
 mod get_diagnostics;
+mod kill;
 mod named_text;
 mod resolve;
 mod set_statement;
 pub(crate) mod typed_values;
 
 use crate::exec::admission::admitted;
-use crate::exec::kill::kill;
 use crate::exec::{Run, lock_tables, rows, set, transaction};
 use crate::session::{Done, Outcome, Session};
 use crate::{ddl, show};
@@ -75,11 +75,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> Done {
             s.put_ok_with_database(run.more);
             Ok(Outcome::nothing())
         }
-        Local::Kill { query, id } => {
-            kill(s, *id, *query).await?;
-            s.put_ok(OkPacket::default(), run.more);
-            Ok(Outcome::nothing())
-        }
+        Local::Kill { query, target } => kill::run(s, target, *query, run).await,
         Local::AccountTables(_) | Local::VirtualTables(_) => rows::carry_out(s, run).await,
         Local::VirtualListing(listing) => show::virtual_tables::run(s, listing, run).await,
         Local::LockTables(lock) => lock_tables::lock(s, lock, run).await,

@@ -17,10 +17,10 @@ const DECIMAL_DIGITS_MAX: usize = 30;
 /// Other numbers are taken for years in some comparisons, and not in others.
 const YEARS: RangeInclusive<u16> = 1901..=2155;
 
-/// True for SET and CREATE TABLE, whose `?` may stand for values.
+/// True for SET, KILL and CREATE TABLE, whose `?` may stand for values.
 pub fn takes_values(plan: &Plan) -> bool {
     match plan {
-        Plan::Local(local) => matches!(**local, Local::Set(_)),
+        Plan::Local(local) => matches!(**local, Local::Set(_) | Local::Kill { .. }),
         Plan::Ddl(ddl) => matches!(ddl.ddl, Ddl::CreateTable(_)),
         _ => false,
     }

@@ -80,7 +80,12 @@ pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
         b"WHILE",
         b"REPEAT",
         b"FOR",
+        b"DECLARE",
     ];
+    // Labels are written `<<name>>` under sql_mode ORACLE.
+    if tokens.first().is_some_and(|t| &text[t.range()] == b"<<") {
+        return true;
+    }
     let has_label = tokens
         .get(1)
         .is_some_and(|t| t.kind == TokenKind::Op(Op::Colon));

@@ -46,6 +46,7 @@ mod joining;
 mod key_letters;
 mod key_moves;
 mod key_values;
+mod kill;
 mod killed_copies;
 mod locked_by_id;
 mod locked_by_key;

@@ -145,7 +145,12 @@ fn check_letters(s: &Session, value: &ParameterValue) -> Result<(), PrepareError
     }
 }
 
-async fn value_of(s: &mut Session, name: &str, run: Run<'_>) -> Result<ParameterValue, Stop> {
+/// The value of a user variable, named with its `@`.
+pub(super) async fn value_of(
+    s: &mut Session,
+    name: &str,
+    run: Run<'_>,
+) -> Result<ParameterValue, Stop> {
     let shard = shard_with_variables(s, run).await?;
     let charset = s.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.parameter_in_variable(name, &charset).await;

@@ -14,6 +14,7 @@ pub mod hint;
 pub mod ident;
 pub mod insert;
 pub mod json_document;
+pub mod kill;
 pub mod lexer;
 pub mod literal;
 pub mod load;

@@ -5,6 +5,7 @@ use crate::cursor::Cursor;
 use crate::ddl::{Ddl, object_list, whole};
 use crate::diagnostics::GetDiagnostics;
 use crate::insert::Insert;
+use crate::kill::KillTarget;
 use crate::load::Load;
 use crate::resolve::Resolve;
 use crate::set::Set;
@@ -46,8 +47,8 @@ pub enum Statement {
     Kill {
         /// Only the running statement.
         query: bool,
-        /// The session.
-        id: u64,
+        /// The connection; `None` for an unsupported form.
+        target: Option<KillTarget>,
     },
     /// RESOLVE TRANSACTION.
     Resolve(Resolve),
@@ -236,7 +237,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         return Some(whole(at, Statement::Use(name)).unwrap_or_else(Statement::BadClause));
     }
     if at.eat("KILL") {
-        return Some(kill(at));
+        return Some(crate::kill::parse(at));
     }
     if at.eat_one(&["EXPLAIN", "DESCRIBE", "DESC"]).is_some() {
         if at.eat("SHARD") {
@@ -307,16 +308,6 @@ fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
     c.is_word("EXECUTE").then_some(Ok(Statement::SqlExecute))
 }
 
-fn kill(mut c: Cursor<'_>) -> Statement {
-    c.eat_one(&["HARD", "SOFT"]);
-    let query = c.eat_one(&["CONNECTION", "QUERY"]) == Some("QUERY");
-    let number = c.next().and_then(|t| std::str::from_utf8(c.bytes(t)).ok());
-    let Some(id) = number.and_then(|n| n.parse().ok()) else {
-        return Statement::Other;
-    };
-    whole(c, Statement::Kill { query, id }).unwrap_or_else(Statement::BadClause)
-}
-
 /// Index of the statement behind EXPLAIN's options.
 fn explained(mut c: Cursor<'_>) -> usize {
     loop {
@@ -369,7 +360,13 @@ mod tests {
         let locks = "with a as (select 1) select * from a for update";
         assert_eq!(k(locks), Statement::Query);
         assert_eq!(k("(select 1) union (select 2)"), Statement::Query);
-        assert_eq!(k("kill query 7"), Statement::Kill { query: true, id: 7 });
+        assert_eq!(
+            k("kill query 7"),
+            Statement::Kill {
+                query: true,
+                target: Some(KillTarget::Id(7))
+            }
+        );
         assert_eq!(k("explain shard select 1"), Statement::ExplainShard(2));
         assert_eq!(k("explain format=json select 1"), Statement::Explain(4));
         assert_eq!(k("analyze select 1"), Statement::Explain(1));

@@ -7,6 +7,7 @@ use errors::{AdminError, ReadError};
 use sql::Statement;
 use sql::account::AccountStatement;
 use sql::diagnostics::GetDiagnostics;
+use sql::kill::KillTarget;
 use sql::lock::LockTables;
 use sql::resolve::Resolve;
 use sql::set::Assignment;
@@ -36,7 +37,7 @@ pub enum Local {
         /// Only the running statement.
         query: bool,
         /// The session.
-        id: u64,
+        target: KillTarget,
     },
     /// RESOLVE TRANSACTION.
     Resolve(Resolve),
@@ -147,8 +148,10 @@ impl Local {
             }
             Local::ExplainOnShard(_) => "ask the shard that its statement is for".into(),
             Local::Use(database) => format!("make {database} the current database"),
-            Local::Kill { query: true, id } => format!("end the statement of session {id}"),
-            Local::Kill { query: false, id } => format!("end session {id}"),
+            Local::Kill { query, target } => match query {
+                true => format!("end the statement of session {target}"),
+                false => format!("end session {target}"),
+            },
             Local::Resolve(_) => "end the branches of a transaction whose home is gone".into(),
             Local::ExplainShard(_) => "show a plan".into(),
             Local::LockTables(lock) => {
@@ -241,10 +244,10 @@ pub(super) fn of(statement: &Statement) -> Plan {
         Statement::Transaction(t) if *t == Transaction::Xa => Plan::Refuse(super::server::xa()),
         Statement::Transaction(t) => plan(Local::Transaction(t.clone())),
         Statement::Use(database) => plan(Local::Use(database.clone())),
-        Statement::Kill { query, id } => plan(Local::Kill {
-            query: *query,
-            id: *id,
-        }),
+        &Statement::Kill { query, ref target } => match target.clone() {
+            Some(target) => plan(Local::Kill { query, target }),
+            None => Plan::Refuse(AdminError::KillForm.into()),
+        },
         Statement::Resolve(resolve) => plan(Local::Resolve(resolve.clone())),
         Statement::ExplainShard(at) => plan(Local::ExplainShard(*at)),
         Statement::UnlockTables => plan(Local::UnlockTables),

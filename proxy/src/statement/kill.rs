@@ -1,0 +1,36 @@
+//! The KILL statement: resolves its operand to a connection id of the proxies.
+
+use super::named_text::value_of;
+use crate::exec::Run;
+use crate::exec::kill::kill;
+use crate::session::{Done, Outcome, Session};
+use router::Refusal;
+use sql::kill::KillTarget;
+use sql::parameters::ParameterValue;
+use wire::reply::OkPacket;
+
+/// Kills the target's connection, or with `query` only its running statement.
+pub(super) async fn run(s: &mut Session, target: &KillTarget, query: bool, run: Run<'_>) -> Done {
+    let id = match target {
+        KillTarget::Id(id) => *id,
+        KillTarget::Current => s.client.info.id.into(),
+        // No connection has id 0, so NULL and other values give "Unknown thread id".
+        KillTarget::Variable(name) => integer(value_of(s, name, run).await?).unwrap_or(0),
+        KillTarget::Parameter => {
+            return Err(Refusal::syntax("? outside of a prepared statement").into());
+        }
+    };
+    kill(s, id, query).await?;
+    s.put_ok(OkPacket::default(), run.more);
+    Ok(Outcome::nothing())
+}
+
+fn integer(value: ParameterValue) -> Option<u64> {
+    use ParameterValue::{Bytes, Literal, Text, Unsigned};
+    match value {
+        Unsigned(digits) => digits.parse().ok(),
+        Literal(digits) | Text(digits) | Bytes(digits) => {
+            String::from_utf8(digits).ok()?.parse().ok()
+        }
+    }
+}

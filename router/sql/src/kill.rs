@@ -1,0 +1,68 @@
+//! KILL. Connection ids are those of the proxies, so no form of it may be forwarded to a shard.
+
+use crate::cursor::Cursor;
+use crate::ddl::whole;
+use crate::{Op, Statement, TokenKind};
+
+/// The connection that a KILL names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KillTarget {
+    /// A connection id, as an integer or a string of digits.
+    Id(u64),
+    /// CONNECTION_ID().
+    Current,
+    /// A user variable as written, with its `@`.
+    Variable(String),
+    /// `?`, which is replaced by its value before the statement runs.
+    Parameter,
+}
+
+impl std::fmt::Display for KillTarget {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Id(id) => write!(f, "{id}"),
+            Self::Current => f.write_str("CONNECTION_ID()"),
+            Self::Variable(name) => f.write_str(name),
+            Self::Parameter => f.write_str("?"),
+        }
+    }
+}
+
+/// Parses what follows the word KILL.
+pub(crate) fn parse(mut c: Cursor<'_>) -> Statement {
+    c.eat_one(&["HARD", "SOFT"]);
+    let query = c.eat_one(&["CONNECTION", "QUERY"]) == Some("QUERY");
+    let is_enclosed = c.eat_op(Op::LParen);
+    let target = target(&mut c).filter(|_| !is_enclosed || c.eat_op(Op::RParen));
+    match target {
+        Some(_) => whole(c, Statement::Kill { query, target }).unwrap_or_else(Statement::BadClause),
+        None => Statement::Kill { query, target },
+    }
+}
+
+fn target(c: &mut Cursor<'_>) -> Option<KillTarget> {
+    if c.eat("CONNECTION_ID") {
+        return c.eat_empty_parentheses().then_some(KillTarget::Current);
+    }
+    // Unsigned parameters are substituted in this form.
+    if c.eat("CAST") {
+        let is_open = c.eat_op(Op::LParen);
+        let target = operand(c)?;
+        let is_closed = c.eat_all(&["AS", "UNSIGNED"]) && c.eat_op(Op::RParen);
+        return (is_open && is_closed).then_some(target);
+    }
+    operand(c)
+}
+
+fn operand(c: &mut Cursor<'_>) -> Option<KillTarget> {
+    if let Some(digits) = c.string() {
+        return digits.parse().ok().map(KillTarget::Id);
+    }
+    let token = c.next()?;
+    let text = std::str::from_utf8(c.bytes(token)).ok()?;
+    match token.kind {
+        TokenKind::UserVar => Some(KillTarget::Variable(text.to_string())),
+        TokenKind::Param => Some(KillTarget::Parameter),
+        _ => text.parse().ok().map(KillTarget::Id),
+    }
+}
