@@ -3,8 +3,10 @@
 use crate::{Cluster, drift, probe};
 use admin_types::report::{Finding, Report, Severity};
 use meta_client::{ClusterView, MemberRole, ProxyView};
+use shard::Login;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use txn::undo::needed::missing_triggers;
 
 /// Log entries that a node may be behind.
 const NODE_LAG_ENTRIES_MAX: u64 = 1_000;
@@ -67,6 +69,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         // A server that does not answer has its finding above.
         if let Ok(found) = drift::read(handle.strongest(), &catalog).await {
             tables.insert(s.id, found);
+            out.extend(undo_triggers(&subject, handle.strongest()).await);
         }
     }
     if versions.len() > 1 {
@@ -101,6 +104,31 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         );
         let advice = "repeat the statement, or CANCEL DDL JOB";
         out.push(Finding::new(Severity::Warning, "schema", text, advice));
+    }
+}
+
+/// Reports undo triggers that were dropped directly on a shard.
+async fn undo_triggers(subject: &str, login: &Login) -> Vec<Finding> {
+    let read = async { missing_triggers(&mut probe::connect(login).await?).await };
+    let unchecked = |why: String| {
+        let text = format!("its undo triggers could not be checked: {why}");
+        vec![Finding::new(
+            Severity::Warning,
+            subject,
+            text,
+            "inspect again",
+        )]
+    };
+    let finding = |(table, trigger)| {
+        let text = format!("undo trigger {trigger} of {table} is missing");
+        let advice = "rollbacks may be incomplete: restart a proxy, whose next distributed transaction on \
+                      the table recreates the trigger, and check the data";
+        Finding::new(Severity::Critical, subject, text, advice)
+    };
+    match tokio::time::timeout(probe::PROBE_TIME, read).await {
+        Ok(Ok(missing)) => missing.into_iter().map(finding).collect(),
+        Ok(Err(error)) => unchecked(error.to_string()),
+        Err(timeout) => unchecked(timeout.to_string()),
     }
 }
 

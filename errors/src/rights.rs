@@ -64,6 +64,16 @@ area! {
     /// KILL of another user's session.
     NotOwner { id: u64 } = ER_KILL_DENIED_ERROR, Denied, No: "You are not owner of thread {id}";
 
+    /// CREATE, DROP or SHOW CREATE of a trigger that writes the undo log of distributed transactions.
+    UndoTrigger { trigger: String } = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
+        "Access denied to trigger '{trigger}': names beginning with shardwright_undo_ are reserved for the \
+         undo log, whose triggers the proxy creates and drops itself; use another name";
+
+    /// The proxy could not hide the triggers of the undo log from this statement.
+    TriggerListing { place: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "listing triggers {place} is not supported; send SELECT ... FROM information_schema.TRIGGERS from \
+         the client";
+
     /// DROP DATABASE mysql and the like.
     SystemDatabase { database: String } = ER_DBACCESS_DENIED_ERROR, Denied, No:
         "Access denied: '{database}' belongs to the servers";

@@ -1,15 +1,79 @@
-//! information_schema.TRIGGERS in a query: shards have triggers of the proxies' own, which nobody is shown.
+//! Protects the undo triggers on the shards: clients may neither change them nor read their bodies, which
+//! contain the secret of the lock-check bypass.
 
 use crate::account_tables::{NameRole, find_names};
+use catalog::SameName;
+use errors::RightsError;
+use sql::cursor::Cursor;
+use sql::ddl::Ddl;
 use sql::ident::{quote_name, spelling_of};
 use sql::lexer::Token;
+use sql::{Op, Statement};
 use std::ops::Range;
 
 /// The table of information_schema.
 const TABLE: &str = "TRIGGERS";
 /// What stands in its place.
-const VISIBLE: &str = "(SELECT * FROM information_schema.TRIGGERS \
-                       WHERE TRIGGER_NAME NOT LIKE 'shardwright|_undo|_%' ESCAPE '|')";
+const VISIBLE: &str = "SELECT * FROM information_schema.TRIGGERS \
+                       WHERE TRIGGER_NAME NOT LIKE 'shardwright|_undo|_%' ESCAPE '|'";
+
+/// Name prefix of the undo triggers.
+const PREFIX: &str = "shardwright_undo_";
+
+/// Refuses a statement that names an undo trigger, or lists triggers where these cannot be filtered out.
+pub(crate) fn check(
+    database: Option<&str>,
+    start: Cursor<'_>,
+    statement: &Statement,
+) -> Result<(), RightsError> {
+    let positions = || (0..start.rest().len()).map(|i| start.at(i));
+    let is_show = matches!(statement, Statement::Show(_));
+    let is_stored_code = match statement {
+        Statement::Ddl(ddl) => matches!(**ddl, Ddl::Routine(_)),
+        other => *other == Statement::Other,
+    };
+    if (is_show || is_stored_code) && positions().any(|c| c.is_word("TRIGGER")) {
+        let mut names = positions().filter_map(|mut c| c.spelling());
+        if let Some(trigger) = names.find(|n| n.to_ascii_lowercase().starts_with(PREFIX)) {
+            return Err(RightsError::UndoTrigger { trigger });
+        }
+    }
+    let mut reads = positions().filter(|c| reads_table(database, *c)).peekable();
+    let place = if is_stored_code {
+        (reads.peek().is_some() || positions().any(is_listing)).then_some("in stored code")
+    } else if is_show {
+        // The shard evaluates the condition on every row, and its errors quote values.
+        let mut condition = positions().skip_while(|c| !c.is_word("WHERE"));
+        let reads_body = is_listing(start) && condition.any(|c| is_name(c, "Statement"));
+        reads_body.then_some("with a condition on Statement")
+    } else if reads.peek().is_some() {
+        let filtered = replaced(database, start.text, start.rest());
+        let is_filtered = |c: Cursor<'_>| filtered.iter().any(|f| f.0.contains(&c.position()));
+        (!reads.all(is_filtered)).then_some("with this syntax")
+    } else {
+        None
+    };
+    place.map_or(Ok(()), |place| Err(RightsError::TriggerListing { place }))
+}
+
+/// True at the start of `SHOW [FULL] TRIGGERS`.
+pub(crate) fn is_listing(mut c: Cursor<'_>) -> bool {
+    c.eat_all(&["SHOW", TABLE]) || c.eat_all(&["SHOW", "FULL", TABLE])
+}
+
+fn is_name(mut c: Cursor<'_>, name: &str) -> bool {
+    c.spelling().is_some_and(|n| n.is_name(name))
+}
+
+/// True if the next token may be information_schema.TRIGGERS as a source of rows.
+fn reads_table(database: Option<&str>, c: Cursor<'_>) -> bool {
+    const SCHEMA: &str = "information_schema";
+    let before = |n| c.at(c.index.saturating_sub(n));
+    let is_in_schema = database.is_some_and(|d| d.is_name(SCHEMA))
+        || before(1).is_op(Op::Dot) && is_name(before(2), SCHEMA);
+    let is_alias = || before(1).is_word("AS") || c.at(c.index + 1).is_op(Op::Dot);
+    is_in_schema && is_name(c, TABLE) && !is_alias()
+}
 
 /// Where a query names the table, as bytes of its text, and what takes its place.
 pub fn replaced(
@@ -17,7 +81,17 @@ pub fn replaced(
     text: &[u8],
     tokens: &[Token],
 ) -> Vec<(Range<usize>, String)> {
-    in_place_of((TABLE, VISIBLE), database, text, tokens)
+    // A server that merges the derived table evaluates the client's conditions on hidden rows too, and its
+    // warnings quote their values. LIMIT prevents that at the price of a full scan, so only statements
+    // that can reach the bodies get it.
+    let start = Cursor::new(text, tokens, sql::LexMode::default());
+    let reaches_body =
+        |c: Cursor<'_>| c.is_op(Op::Star) || c.is_word("NATURAL") || is_name(c, "ACTION_STATEMENT");
+    let query = match (0..tokens.len()).any(|i| reaches_body(start.at(i))) {
+        true => format!("({VISIBLE} LIMIT {})", i64::MAX),
+        false => format!("({VISIBLE})"),
+    };
+    in_place_of((TABLE, &query), database, text, tokens)
 }
 
 /// The same for any table of information_schema, and a query in parentheses.

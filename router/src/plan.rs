@@ -112,6 +112,8 @@ pub struct List {
     pub sizes_of: Option<String>,
     /// Tables that are left out because they have not got their rows yet.
     pub unfilled: Vec<String>,
+    /// True for SHOW TRIGGERS, whose result is filtered to hide the undo triggers.
+    pub of_triggers: bool,
 }
 
 impl List {
@@ -358,6 +360,8 @@ impl Read<'_> {
         if let Some(name) = sql::ident::unsure_name(self.text, self.tokens) {
             return Err(NameError::UnsureCapital { name }.into());
         }
+        let start = sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode);
+        own_triggers::check(self.ctx.database, start, statement)?;
         match database_of_proxies(self.text, self.tokens) {
             Some(own) => Err(Refusal::unknown_database(own)),
             None => Ok(()),

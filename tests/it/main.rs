@@ -104,6 +104,7 @@ mod transactions;
 mod triggers;
 mod turns;
 mod undo;
+mod undo_triggers;
 mod unseen;
 mod users;
 mod values;

@@ -24,11 +24,6 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
     let text = String::from_utf8_lossy(run.text).into_owned();
     let mut set = list_of(s, list.home, &text).await?;
     let name_at = usize::from(set.columns.first().is_some_and(|c| c.name == "Database"));
-    if set.columns.first().is_some_and(|c| c.name == "Trigger") {
-        let is_own =
-            |row: &Vec<Option<String>>| row.iter().take(1).flatten().any(|n| is_of_undo(n));
-        set.rows.retain(|row| !is_own(row));
-    }
     if list.others.is_empty() {
         return answered(s, list, set, run).await;
     }
@@ -51,9 +46,13 @@ pub(crate) async fn run(s: &mut Session, list: &List, run: Run<'_>) -> Done {
 }
 
 async fn answered(s: &mut Session, list: &List, mut set: ResultSet, run: Run<'_>) -> Done {
-    let is_unfilled = |name: &String| list.unfilled.contains(name);
+    let is_hidden = |name: &String| match list.of_triggers {
+        // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
+        true => is_of_undo(&name.replace('\0', "")),
+        false => list.unfilled.contains(name),
+    };
     set.rows
-        .retain(|row| !row.iter().take(1).flatten().any(is_unfilled));
+        .retain(|row| !row.iter().take(1).flatten().any(is_hidden));
     if let Some(database) = &list.sizes_of {
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));

@@ -108,6 +108,7 @@ fn home_of(
         Plan::Temporary(t) => Err(t.refusal.clone().into()),
         Plan::Definition(shard, _) | Plan::Variables(shard) => Ok(Some(*shard)),
         Plan::Insert(_) => Ok(None),
+        Plan::List(list) if list.of_triggers => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.home)),
         Plan::Databases(shard) if !s.client.user.is_of_cluster() => Ok(Some(*shard)),
         Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => Ok(None),

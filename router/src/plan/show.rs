@@ -200,18 +200,16 @@ impl Read<'_> {
         let of_tables = of_tables.iter().any(|word| self.is_behind_show(word));
         let unfilled = unfilled(catalog).filter(|t| of_tables && Some(&*t.database) == database);
         let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
-        // The proxies have triggers of their own, which nobody is shown.
-        match others.is_empty()
-            && sizes_of.is_none()
-            && unfilled.is_empty()
-            && !self.is_behind_show(b"TRIGGERS")
-        {
+        let start = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let of_triggers = crate::own_triggers::is_listing(start);
+        match others.is_empty() && sizes_of.is_none() && unfilled.is_empty() && !of_triggers {
             true => self.ask(home),
             false => Ok(Plan::List(List {
                 home,
                 others,
                 sizes_of,
                 unfilled,
+                of_triggers,
             })),
         }
     }

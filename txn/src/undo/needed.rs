@@ -5,7 +5,7 @@
 //! away ([`super::setup`]), and stops to rely on them long before.
 
 use super::name::undo_table;
-use super::setup::{lock, remove, undo_tables, unlock};
+use super::setup::{absent, lock, remove, undo_tables, unlock};
 use super::table::UndoTable;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
@@ -38,18 +38,42 @@ pub(super) async fn note(
     conn.run(&sql).await.map(drop)
 }
 
+/// Undo triggers that proxies may rely on but the shard lacks, as (table, trigger name). Triggers that
+/// check foreign keys are not covered.
+pub async fn missing_triggers(
+    conn: &mut ServerConn,
+) -> Result<Vec<(TableName, String)>, ShardError> {
+    let mut missing = Vec::new();
+    for (images, comment) in undo_tables(conn).await? {
+        let Some(table) = UndoTable::noted(&comment) else {
+            continue;
+        };
+        let is_suspect = is_needed(conn, &images).await? && !absent(conn, &table).await?.is_empty();
+        // A proxy may be creating or dropping them: confirm under its lock.
+        if is_suspect && lock(conn).await? {
+            let names = absent(conn, &table).await;
+            unlock(conn).await?;
+            missing.extend(names?.into_iter().map(|name| (table.clone(), name)));
+        }
+    }
+    Ok(missing)
+}
+
+async fn is_needed(conn: &mut ServerConn, images: &str) -> Result<bool, ShardError> {
+    let sql =
+        format!("SELECT COUNT(*) FROM {NEEDED} WHERE images = '{images}' AND needed_until > NOW()");
+    Ok(conn.run(&sql).await?.number() != Some(0))
+}
+
 /// Takes triggers and undo tables away that nobody has needed for long. A table that others use just now
 /// keeps them.
 pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
     for (images, comment) in undo_tables(conn).await? {
-        let sql = format!(
-            "SELECT COUNT(*) FROM {NEEDED} WHERE images = '{images}' AND needed_until > NOW()"
-        );
-        if conn.run(&sql).await?.number() != Some(0) || !lock(conn).await? {
+        if is_needed(conn, &images).await? || !lock(conn).await? {
             continue;
         }
         // Somebody may have been faster.
-        let needed = conn.run(&sql).await?.number() != Some(0);
+        let needed = is_needed(conn, &images).await?;
         let removed = match UndoTable::noted(&comment).filter(|_| !needed) {
             Some(table) => remove(conn, &table).await.map(drop),
             None => Ok(()),

@@ -284,6 +284,21 @@ async fn triggers(
     Ok(rows.into_iter().filter_map(found).collect())
 }
 
+/// Names of the triggers that a table lacks although it has an undo table.
+pub(super) async fn absent(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<Vec<String>, ShardError> {
+    let (Some(_), Some(Ok(undo))) = (comment(conn, table).await?, read(conn, table).await?) else {
+        return Ok(Vec::new());
+    };
+    let present = triggers(conn, table, &[&AROUND[..], &EVENTS].concat()).await?;
+    let expected = undo.triggers(false).into_iter().map(|(name, _)| name);
+    Ok(expected
+        .filter(|name| present.iter().all(|t| t.name != *name))
+        .collect())
+}
+
 /// A table as the server has it, to be undone.
 pub(super) async fn read(
     conn: &mut ServerConn,
