@@ -13,7 +13,7 @@ use catalog::{
     ShardProgress, Table, TableDefinition, TableId, TableName,
 };
 use meta_client::MetaError;
-use schema::users::{Spread, in_the_way};
+use schema::users::{SearchScope, Spread, in_the_way};
 use schema::{difference, key, read, rule, server_changes};
 use shard::{Login, ServerConn, ShardError};
 use sql::ident::quote_qualified;
@@ -306,7 +306,9 @@ async fn not_used_inside(
     infos: &mut Looked<'_>,
 ) -> Result<(), MetaError> {
     for (p, _, conn) in infos {
-        let found = in_the_way(conn, name, spread).await.map_err(Broken::from)?;
+        let found = in_the_way(conn, name, spread, &SearchScope::Server)
+            .await
+            .map_err(Broken::from)?;
         if let Some(first) = found.first() {
             return Err(refused(format!(
                 "the {first} on {} uses {name} inside that server, where it would see or change a part: \

@@ -16,7 +16,7 @@ use schema::foreign_key::{crossing, stays_on_one_shard};
 use schema::server_changes;
 use schema::shadow::LOSSY_CHARSETS;
 use schema::size::of_table;
-use schema::users::{Spread, in_the_way};
+use schema::users::{SearchScope, Spread, in_the_way};
 use shard::ShardDirectory;
 use sql::Flavor;
 use std::collections::BTreeMap;
@@ -162,7 +162,7 @@ async fn used_inside(
         return Ok(None);
     };
     let mut conn = servers.plain(*shard).await?;
-    let found = in_the_way(&mut conn, &moved.name, Spread::Copies).await?;
+    let found = in_the_way(&mut conn, &moved.name, Spread::Copies, &SearchScope::Server).await?;
     Ok(found.first().map(|first| {
         let (name, shard) = (&moved.name, &conn.shard);
         format!("the {first} uses {name} inside of {shard}: drop it first")
@@ -191,7 +191,7 @@ async fn unknown_view(
     };
     for shard in shards {
         let mut conn = servers.plain(shard).await?;
-        let found = in_the_way(&mut conn, &moved.name, Spread::Parts).await?;
+        let found = in_the_way(&mut conn, &moved.name, Spread::Parts, &SearchScope::Server).await?;
         if let Some(view) = found.iter().find(|object| !is_known(object)) {
             let (name, shard) = (&moved.name, &conn.shard);
             return Ok(Some(format!(

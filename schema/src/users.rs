@@ -2,13 +2,65 @@
 //! table has rows on others, they see and change a part of them.
 
 use catalog::SameName;
-use catalog::{Placement, TableName};
+use catalog::{Catalog, Placement, Table, TableName};
 use shard::{ServerConn, ShardError};
 use sql::ident::{name_of, quote_string};
 use sql::{Flavor, LexMode, Lexed};
+use std::collections::BTreeMap;
+
+/// The databases whose views and triggers are searched. MariaDB opens every table of a database to list
+/// them. Routines and events are rows of system tables, and are searched in all databases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SearchScope {
+    /// Every database of the server.
+    Server,
+    /// These databases, each with its known base tables, which need not be opened to find views.
+    Databases(BTreeMap<String, Vec<String>>),
+}
+
+impl SearchScope {
+    /// The table's own database, and those in which the catalog has, or a DDL job may be creating, a view or
+    /// trigger that could refer to the table.
+    pub fn from_catalog(catalog: &Catalog, table: &TableName) -> Self {
+        // As in a view's stored query, which qualifies every table.
+        let database = table.database.replace('`', "``").to_lowercase();
+        let may_refer = |t: &Table| {
+            let query = t.definition.view.as_ref();
+            t.is_view() && query.is_none_or(|q| q.to_lowercase().contains(&database))
+                || t.definition.triggers.iter().any(|g| !g.sees_row_alone())
+        };
+        let referring = catalog.tables.values().filter(|t| may_refer(t));
+        let changing = catalog.jobs.values().flat_map(|job| &job.objects);
+        let all = referring.map(|t| &t.name).chain(changing).chain([table]);
+        let mut databases = BTreeMap::from_iter(all.map(|t| (t.database.clone(), Vec::new())));
+        for known in catalog.tables.values().filter(|t| !t.is_view()) {
+            if let Some(base_tables) = databases.get_mut(&known.name.database) {
+                base_tables.push(known.name.table.clone());
+            }
+        }
+        Self::Databases(databases)
+    }
+
+    /// Conditions on a database column, one for each query: only an equality avoids the full scan.
+    fn conditions(&self, column: &str, of_views: bool) -> Vec<String> {
+        let condition = |(database, base_tables): (&String, &Vec<String>)| {
+            let equals = format!("{column} = {}", quote_string(database, false));
+            if !of_views || base_tables.is_empty() {
+                return equals;
+            }
+            let names =
+                Vec::from_iter(base_tables.iter().map(|t| quote_string(t, false))).join(", ");
+            format!("{equals} AND CAST(TABLE_NAME AS BINARY) NOT IN ({names})")
+        };
+        match self {
+            Self::Server => vec![format!("{column} NOT IN ('mysql', 'sys')")],
+            Self::Databases(databases) => databases.iter().map(condition).collect(),
+        }
+    }
+}
 
 /// Kind, database, name, definition and sql_mode of every object whose definition has a text in it.
-fn question(text: &str) -> String {
+fn question(text: &str, scope: &SearchScope) -> String {
     let has = |column: &str| {
         let text = quote_string(&text.to_lowercase(), false);
         format!("LOCATE({text}, LOWER({column})) > 0")
@@ -32,7 +84,7 @@ fn question(text: &str) -> String {
         ),
         (
             "'trigger'",
-            "TRIGGER_SCHEMA",
+            "EVENT_OBJECT_SCHEMA",
             "TRIGGER_NAME",
             "ACTION_STATEMENT",
             "SQL_MODE",
@@ -48,13 +100,25 @@ fn question(text: &str) -> String {
         ),
     ];
     let part = |(kind, database, name, definition, mode, table): (&str, _, _, _, _, _)| {
-        format!(
-            "SELECT {kind}, {database}, {name}, {definition}, {mode} FROM information_schema.{table} \
-             WHERE {database} NOT IN ('mysql', 'sys') AND ({definition} IS NULL OR {})",
-            has(definition)
+        let scope = match table {
+            "VIEWS" | "TRIGGERS" => scope,
+            _ => &SearchScope::Server,
+        };
+        let select = |in_scope| {
+            format!(
+                "SELECT {kind}, {database}, {name}, {definition}, {mode} FROM information_schema.{table} \
+                 WHERE {in_scope} AND ({definition} IS NULL OR {})",
+                has(definition)
+            )
+        };
+        Vec::from_iter(
+            scope
+                .conditions(database, table == "VIEWS")
+                .into_iter()
+                .map(select),
         )
     };
-    parts.map(part).join(" UNION ALL ")
+    parts.map(part).concat().join(" UNION ALL ")
 }
 
 /// What several servers have of a table.
@@ -83,9 +147,10 @@ pub async fn in_the_way(
     conn: &mut ServerConn,
     table: &TableName,
     spread: Spread,
+    scope: &SearchScope,
 ) -> Result<Vec<String>, ShardError> {
     let flavor = Flavor::from_version(&conn.version);
-    let answer = conn.run(&question(&table.table)).await?;
+    let answer = conn.run(&question(&table.table, scope)).await?;
     let (_, rows) = answer.rows().map_err(|e| conn.broken(e))?;
     let mut out = Vec::new();
     for row in rows {

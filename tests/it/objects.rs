@@ -1,7 +1,7 @@
 //! What runs inside one server, and changes that one server refuses: nothing is left that would answer from a
 //! part of the rows, and nothing is half done.
 
-use crate::cluster::{connect, database, error_of, plain, shared};
+use crate::cluster::{Cluster, connect, database, error_of, plain, shared};
 use crate::compare::{Seen, see};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
@@ -57,6 +57,13 @@ fn users_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)> {
             format!("CREATE VIEW {other}.x AS SELECT v FROM {db}.vt"),
             format!("VIEW {other}.x"),
             "view",
+        ),
+        (
+            format!(
+                "CREATE TRIGGER {other}.x AFTER INSERT ON {other}.b FOR EACH ROW DELETE FROM {db}.vt"
+            ),
+            format!("TRIGGER {other}.x"),
+            "trigger",
         ),
     ]
 }
@@ -124,6 +131,7 @@ async fn nothing_that_is_older_than_a_sharded_table_uses_it_inside_one_server() 
             "CREATE TABLE a (id INT PRIMARY KEY, v INT)",
             "CREATE TABLE log (id INT PRIMARY KEY)",
             &format!("CREATE DATABASE {other}"),
+            &format!("CREATE TABLE {other}.b (id INT PRIMARY KEY)"),
         ],
     )
     .await;
@@ -149,6 +157,37 @@ async fn nothing_that_is_older_than_a_sharded_table_uses_it_inside_one_server() 
     let jobs: Vec<mysql_async::Row> = c.query("SHOW DDL JOBS").await.unwrap();
     let ours = |r: &mysql_async::Row| format!("{r:?}").contains(&format!("{db}."));
     assert!(!jobs.iter().any(ours), "{jobs:?}");
+}
+
+#[tokio::test]
+async fn create_table_does_not_open_unrelated_tables_and_views() {
+    const OBJECTS: u32 = 20;
+    let cluster = Cluster::start("unrelated-objects", 1, &[]);
+    let mut c = connect(cluster.port).await;
+    let mut shard = connect(cluster.shard_port).await;
+    run(&mut c, &["CREATE DATABASE d", "CREATE DATABASE other"]).await;
+    // The minimum of several runs, because background checks open files too.
+    let mut files_opened = async |c: &mut Conn| {
+        let mut least = u32::MAX;
+        for _ in 0..3 {
+            let status = "SHOW GLOBAL STATUS LIKE 'Opened_files'";
+            run(&mut shard, &["FLUSH TABLES"]).await;
+            let before: Vec<(String, u32)> = shard.query(status).await.unwrap();
+            run(c, &["CREATE TABLE d.t (id INT) SHARD BY HASH (id)"]).await;
+            let after: Vec<(String, u32)> = shard.query(status).await.unwrap();
+            least = least.min(after[0].1 - before[0].1);
+            run(c, &["DROP TABLE d.t"]).await;
+        }
+        least
+    };
+    let alone = files_opened(&mut c).await;
+    for n in 0..OBJECTS {
+        run(&mut c, &[&format!("CREATE TABLE d.u{n} (id INT)")]).await;
+        run(&mut c, &[&format!("CREATE VIEW other.v{n} AS SELECT 1")]).await;
+    }
+    let beside = files_opened(&mut c).await;
+    assert!(beside < alone + OBJECTS / 2, "{alone} files, then {beside}");
+    cluster.stop();
 }
 
 #[tokio::test]

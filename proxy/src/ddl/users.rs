@@ -7,7 +7,7 @@ use crate::session::Stop;
 use catalog::{ShardId, TableName};
 use errors::{DdlError, NameList};
 use futures_util::future::join_all;
-use schema::users::{Spread, in_the_way};
+use schema::users::{SearchScope, Spread, in_the_way};
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
 
@@ -25,8 +25,10 @@ impl Change<'_> {
             return Ok(());
         };
         let mut found: BTreeSet<String> = BTreeSet::new();
-        // A server looks through all that it has: they do it at once.
-        let asked = shards.iter().map(|s| self.users_on(*s, name, spread));
+        let scope = SearchScope::from_catalog(&self.worker.catalog(), name);
+        let asked = shards
+            .iter()
+            .map(|s| self.users_on(*s, name, spread, &scope));
         for answer in join_all(asked).await {
             match answer {
                 Ok(some) => found.extend(some),
@@ -49,19 +51,20 @@ impl Change<'_> {
         shard: ShardId,
         name: &TableName,
         spread: Spread,
+        scope: &SearchScope,
     ) -> Result<Vec<String>, Stop> {
         let (class, fresh) = (self.client.class, self.worker.fresh.clone());
         let found: Result<_, ShardError> = match self.manager_of(shard) {
             Some(manager) => {
                 let mut conn = ServerConn::connect(&manager, class, fresh, 1).await?;
-                in_the_way(&mut conn, name, spread).await
+                in_the_way(&mut conn, name, spread, scope).await
             }
             None => {
                 let pool = self.worker.pool(shard)?;
                 let mut lease = pool.lease(class, &fresh, None).await?;
                 let conn = lease.conn()?;
                 conn.plan_session(&fresh, None);
-                in_the_way(conn, name, spread).await
+                in_the_way(conn, name, spread, scope).await
             }
         };
         Ok(found?)
