@@ -19,10 +19,10 @@ area! {
         "users here do not have {what}; they have a password, and the rights read, write, ddl and admin on \
          databases (docs/shardctl.md)";
 
-    /// SET GLOBAL assigns constants, on the servers of all shards.
+    /// SET GLOBAL runs on the servers of all shards, outside of the session.
     SetGlobal = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "SET GLOBAL takes constants and DEFAULT here, and nothing else in the same statement; SET PERSIST \
-         is not needed: the cluster keeps what SET GLOBAL says";
+        "SET GLOBAL takes constants, @@global variables and DEFAULT here, and nothing else in the same \
+         statement; SET PERSIST is not needed: the cluster keeps what SET GLOBAL says";
 
     /// A session begins with the global value, and its statements may run on connections that are older.
     GlobalOfSessions { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:

@@ -33,6 +33,14 @@ async fn is_everywhere(cluster: &Cluster, name: &str, wanted: &str) {
 async fn global_settings_hold_on_every_shard() {
     let cluster = Cluster::start("globals", 2, &[]);
     let mut c = connect(cluster.port).await;
+    for sql in [
+        "SET GLOBAL max_connections = @@global.max_connections",
+        "SET @@global.sql_mode = @@GLOBAL.sql_mode",
+        "SET GLOBAL max_connect_errors = @@global.max_connect_errors + 1",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    is_everywhere(&cluster, "max_connect_errors", "101").await;
     let set = "SET GLOBAL max_connect_errors = 77, long_query_time = 3";
     c.query_drop(set).await.unwrap();
     assert_eq!(

@@ -6,7 +6,7 @@ use crate::session::{Done, Session, Stop};
 use catalog::{Command, ShardId};
 use errors::AdminError;
 use shard::ShardError;
-use sql::set::{Assignment, SetTarget};
+use sql::set::{Assignment, SetTarget, SetValueKind};
 use std::collections::BTreeMap;
 
 /// Names begin like this where the work of shards together depends on them.
@@ -66,7 +66,11 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
             let variable = name.clone();
             return Err(AdminError::GlobalOfCluster { variable }.into());
         }
-        names.push(name.clone());
+        // `x = @@global.x` changes nothing, so there is nothing to refuse or to store.
+        let value = run.text.get(a.value.clone()).unwrap_or_default();
+        if !value.eq_ignore_ascii_case(format!("@@global.{name}").as_bytes()) {
+            names.push(name.clone());
+        }
     }
     let mut change = Change::of(s);
     let (first, others) = match run.catalog.shard_ids().split_first() {
@@ -75,9 +79,15 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
     };
     let text = String::from_utf8_lossy(run.text).into_owned();
     let values = change.set_on_first(first, &names, &text).await?;
-    change.propose(Command::SetGlobals { values }).await?;
+    // An expression is evaluated once: `x = @@global.x + 1` must not add to a value that a shard has
+    // already received from the catalog.
+    let is_computed = list.iter().any(|a| a.kind == SetValueKind::Expression);
+    let computed = is_computed.then(|| values.clone());
+    if !values.is_empty() {
+        change.propose(Command::SetGlobals { values }).await?;
+    }
     for shard in others {
-        if let Err(error) = change.set_on(shard, &text).await {
+        if let Err(error) = change.set_on(shard, &text, computed.as_ref()).await {
             // Who keeps the accounts there brings the settings too.
             let shard = run.catalog.shard_name(shard);
             let text = format!("{shard} gets it when it answers: {error}");
@@ -92,9 +102,17 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> D
 const SET_LATER: &str = "1105";
 
 impl Change<'_> {
-    async fn set_on(&self, shard: ShardId, text: &str) -> Result<(), ShardError> {
+    async fn set_on(
+        &self,
+        shard: ShardId,
+        text: &str,
+        computed: Option<&BTreeMap<String, String>>,
+    ) -> Result<(), ShardError> {
         let mut conn = self.connect_strongest(shard).await?;
-        conn.run(text).await.map(drop)
+        match computed {
+            Some(values) => conn.bring_globals(values).await,
+            None => conn.run(text).await.map(drop),
+        }
     }
 
     /// What the server has made of the values.

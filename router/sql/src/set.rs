@@ -63,7 +63,7 @@ pub struct Assignment {
 pub enum Set {
     /// Assignments to this session.
     Session(Vec<Assignment>),
-    /// GLOBAL or PERSIST anywhere: the assignments if each is of a constant to a global variable, else none.
+    /// GLOBAL or PERSIST anywhere: the assignments if all are global and independent of the session.
     Global(Vec<Assignment>),
     /// SET STATEMENT ... FOR statement; the token index of the statement.
     Statement(usize),

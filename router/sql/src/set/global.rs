@@ -2,11 +2,23 @@
 
 use super::{Assignment, SetTarget, SetValueKind, value};
 use crate::cursor::Cursor;
-use crate::lexer::{Op, TokenKind};
+use crate::lexer::{Op, Token, TokenKind};
 
-/// The assignments behind SET, all of constants to global variables; none if anything else is among them.
+/// The assignments behind SET, all to global variables and independent of the session; else none.
 pub(super) fn assignments(c: Cursor<'_>) -> Vec<Assignment> {
     read(c).unwrap_or_default()
+}
+
+/// True for literals, operators and `@@global.name`.
+fn is_session_independent(c: Cursor<'_>, token: Token) -> bool {
+    match token.kind {
+        TokenKind::SysVar => c
+            .bytes(token)
+            .to_ascii_lowercase()
+            .starts_with(b"@@global."),
+        TokenKind::Op(_) => true,
+        _ => token.is_literal(),
+    }
 }
 
 fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
@@ -26,8 +38,10 @@ fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
             _ if global => c.name()?.to_ascii_lowercase(),
             _ => return None,
         };
+        let before = c;
         let (value, kind) = value(&mut c)?;
-        if kind == SetValueKind::Expression {
+        let mut tokens = before.rest().iter().take(c.index - before.index);
+        if kind == SetValueKind::Expression && !tokens.all(|t| is_session_independent(c, *t)) {
             return None;
         }
         let target = SetTarget::Session(name);
