@@ -58,6 +58,7 @@ mod locks;
 mod logins;
 mod logs;
 mod lossy;
+mod lost_commit;
 mod many_users;
 mod merge;
 mod meta;

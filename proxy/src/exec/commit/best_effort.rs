@@ -56,10 +56,20 @@ pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), 
     if let Err(Stop::Gone) = ended {
         return Err(Stop::Gone);
     }
+    client_result(s, &results)
+}
+
+/// Turns the responses of the branches into the client's result, and updates the commit metrics.
+fn client_result(s: &Session, results: &[(ShardId, BranchResult)]) -> Result<(), Stop> {
+    if let [(shard, BranchResult::Unknown(cause))] = results {
+        let shard = s.worker.catalog().shard_name(*shard).to_string();
+        let cause = cause.clone();
+        return Err(TransactionError::OutcomeUnknown { shard, cause }.into());
+    }
     let metrics = &s.worker.shared.metrics;
-    match judge(&results) {
+    match judge(results) {
         Verdict::Committed => {
-            if several {
+            if results.len() > 1 {
                 count(&metrics.commits);
             }
             Ok(())
@@ -77,10 +87,8 @@ pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), 
                 refused: names(&refused),
                 unknown: names(&unknown),
             };
-            if several {
-                count(&metrics.commits_partial);
-                tracing::error!(%error, "a transaction is partially committed");
-            }
+            count(&metrics.commits_partial);
+            tracing::error!(%error, "a transaction is partially committed");
             Err(error.into())
         }
     }
