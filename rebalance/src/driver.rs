@@ -111,6 +111,7 @@ impl Rebalancer {
             copying,
         };
         async move {
+            report.restore().await;
             while let Err(trouble) = run(cx.clone()).await {
                 tracing::warn!(job = job.0, %trouble, "a redistribution goes on in a moment");
                 report.trouble(&trouble).await;

@@ -6,6 +6,7 @@ use crate::copy::Shared;
 use crate::cutover::Lanes;
 use crate::follow::Changes;
 use crate::job::now_ms;
+use crate::names::Copy;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};
 use meta_client::MetaService;
@@ -47,6 +48,16 @@ impl Reporter {
             last: RefCell::default(),
             said: Cell::new(Instant::now()),
             kept_since: Cell::default(),
+        }
+    }
+
+    /// Restores the figures that a previous driver of the job reported.
+    pub(crate) async fn restore(&self) {
+        let state = self.meta.state().await;
+        if let Some(stored) = state.as_ref().ok().and_then(|s| s.reshards.get(&self.job)) {
+            let mut now = self.now.borrow_mut();
+            now.tables.clone_from(&stored.tables);
+            now.pause_ms = stored.pause_ms;
         }
     }
 
@@ -134,10 +145,6 @@ impl Reporter {
         changes: &BTreeMap<ShardId, Rc<Changes>>,
     ) {
         let (last, before) = *self.noted.borrow();
-        if last.elapsed() < EVERY {
-            return;
-        }
-        self.count_rows(shared, lanes).await;
         let mut copied = BTreeMap::<usize, u64>::new();
         for lane in lanes.values() {
             for (n, (rows, _)) in &*lane.tables.borrow() {
@@ -145,7 +152,14 @@ impl Reporter {
             }
         }
         let all: u64 = copied.values().sum();
-        {
+        // The final count is never skipped: cutover may follow within the interval.
+        let is_final = all != before && lanes.values().all(|lane| lane.is_copied());
+        if last.elapsed() < EVERY && !is_final {
+            return;
+        }
+        // The rollback window has no backfill, and keeps the row counts from before cutover.
+        if shared.place.serving == Copy::Old || self.now.borrow().tables.is_empty() {
+            self.count_rows(shared, lanes).await;
             let (mut now, totals) = (self.now.borrow_mut(), self.totals.borrow());
             let known = std::mem::take(&mut now.tables);
             let tables = shared.tables.iter().enumerate().map(|(n, t)| {
@@ -158,6 +172,9 @@ impl Reporter {
                 }
             });
             now.tables = tables.collect();
+        }
+        {
+            let mut now = self.now.borrow_mut();
             let millis = last.elapsed().as_millis().max(1) as u64;
             now.rows_per_second = all.saturating_sub(before) * 1000 / millis;
             now.lag_ms = changes.values().map(|c| c.lag_ms()).max().unwrap_or(0);

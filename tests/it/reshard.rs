@@ -22,6 +22,7 @@ mod newcomer;
 mod one_key;
 mod orders;
 mod prerequisites;
+mod status;
 mod trapped;
 pub mod undisturbed;
 mod unlogged;
