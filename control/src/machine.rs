@@ -20,23 +20,37 @@ pub(crate) async fn inspect(
 ) -> Result<Vec<Finding>, ShardError> {
     let mut out = vec![disk(subject, conn).await?];
     out.extend(follows(subject, conn).await?);
-    let sql =
-        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
-    let found = rows(conn, sql).await?;
-    let count = found
-        .first()
-        .and_then(|r| r.first())
-        .map_or("0", |n| n.as_str());
-    out.push(match count {
-        "0" => Finding::new(
+    out.push(match replica_count(conn).await? {
+        Some(0) => Finding::new(
             Severity::Warning,
             subject,
             "no replica follows it",
             "what it holds is lost with its machine: attach a replica",
         ),
-        n => Finding::ok(subject, format!("{n} replicas follow it")),
+        None => Finding::ok(
+            subject,
+            "its replicas are not visible without REPLICATION SLAVE",
+        ),
+        Some(n) => Finding::ok(subject, format!("{n} replicas follow it")),
     });
     Ok(out)
+}
+
+/// Counts registered replicas; `None` if the server refuses to tell. Other binlog readers, such as
+/// resharding jobs, do not register.
+async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>, ShardError> {
+    if conn.version.contains("MariaDB") {
+        let status = rows(conn, "SHOW GLOBAL STATUS LIKE 'Slaves_connected'").await?;
+        return Ok(status.first().and_then(|row| row.get(1)?.parse().ok()));
+    }
+    // MySQL before 8.0.22 has only the second form, 8.4 only the first.
+    for sql in ["SHOW REPLICAS", "SHOW SLAVE HOSTS"] {
+        match rows(conn, sql).await {
+            Err(ShardError::Server { .. }) => {}
+            listed => return Ok(Some(listed?.len())),
+        }
+    }
+    Ok(None)
 }
 
 async fn disk(subject: &str, conn: &mut ServerConn) -> Result<Finding, ShardError> {

@@ -2,6 +2,7 @@
 
 use super::{jobs, run, start};
 use crate::cluster::{Cluster, connect};
+use crate::shardctl::json;
 use crate::wait::eventually;
 
 /// A cluster in which a table of three rows has been cut over from s1 to s2.
@@ -31,5 +32,13 @@ async fn row_counts_survive_cutover_and_a_restart() {
     };
     eventually("the new proxy drives the job", is_resumed).await;
     assert_eq!(jobs(&cluster)[0]["tables"][0]["copied"], 3);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn the_binlog_reader_is_not_a_replica() {
+    let cluster = after_cutover("status-replicas").await;
+    let report = json(&cluster, &["inspect"]).to_string();
+    assert_eq!(report.matches("no replica follows").count(), 2, "{report}");
     cluster.stop();
 }
