@@ -1,7 +1,8 @@
 //! Statements that the proxy parses itself.
 
-use crate::cluster::database;
+use crate::cluster::{connect, database, shared};
 use crate::objects::run;
+use crate::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
@@ -112,4 +113,32 @@ async fn alter_database_without_a_name_alters_the_current_one() {
         .await
         .unwrap();
     run(&mut owner, &["ALTER DATABASE CHARACTER SET latin2"]).await;
+}
+
+#[tokio::test]
+async fn drop_and_truncate_honour_nowait() {
+    let (mut c, db) = database().await;
+    run(
+        &mut c,
+        &[
+            "CREATE TABLE t (id INT) SHARD BY HASH (id)",
+            "CREATE TABLE u (id INT)",
+        ],
+    )
+    .await;
+    let mut reader = connect(shared().port).await;
+    run(
+        &mut reader,
+        &[
+            &format!("USE {db}"),
+            "BEGIN",
+            "SELECT * FROM t",
+            "SELECT * FROM u",
+        ],
+    )
+    .await;
+    let refused = all_fail_with(&mut c, 1205, &["TRUNCATE t NOWAIT", "DROP TABLE u WAIT 1"]);
+    tokio::time::timeout(DEADLINE, refused).await.unwrap();
+    run(&mut reader, &["COMMIT"]).await;
+    run(&mut c, &["DROP TABLE t, u"]).await;
 }

@@ -4,6 +4,7 @@ use super::{
     Change, answer, forced, from_query, from_session, maintain, routine, temporary, turn,
     under_locks,
 };
+use crate::exec::statement_variables::while_set;
 use crate::exec::{self, Run, default_shard, leased, transaction};
 use crate::session::turns::Turns;
 use crate::session::{Done, Outcome, Session, Stop};
@@ -13,6 +14,7 @@ use router::Plan;
 use router::analyze::unknown_call::stored_calls;
 use router::names::{Common, named};
 use router::plan::Pin;
+use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
 use sql::splice::Splices;
 use tokio::time::Instant;
@@ -20,6 +22,20 @@ use wire::reply::OkPacket;
 
 /// Runs a DDL statement, when no other session works on its objects.
 pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
+    let cursor = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    let Some(seconds) = sql::ddl::lock_wait_seconds(cursor) else {
+        return run_with_retries(s, ddl, run).await;
+    };
+    // The timeout also bounds the wait for other proxies, which is never zero.
+    let timeout = [("lock_wait_timeout".to_string(), seconds.max(1).to_string())];
+    while_set(s, &timeout.into(), async |s| {
+        run_with_retries(s, ddl, run).await
+    })
+    .await
+}
+
+/// Runs the statement, and plans it again whenever it had to wait for a DDL lock.
+async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Done {
     let until = Instant::now() + turn::patience(s);
     s.client.turns = Turns::default();
     let mut done = in_turn(s, ddl, run).await;

@@ -476,6 +476,21 @@ fn rename(mut c: Cursor<'_>) -> Option<Ddl> {
     }
 }
 
+/// The seconds of `WAIT n` (0 for `NOWAIT`) in DROP TABLE or TRUNCATE, which shards receive without the
+/// clause. `None` without it, and for other statements.
+pub fn lock_wait_seconds(mut c: Cursor<'_>) -> Option<u32> {
+    let verb = c.eat_one(&["DROP", "TRUNCATE"])?;
+    if c.eat_one(&["TABLE", "TABLES"]).is_none() && verb == "DROP" {
+        return None;
+    }
+    c.eat_all(&["IF", "EXISTS"]);
+    object_list(&mut c)?;
+    match c.eat_one(&["WAIT", "NOWAIT"])? {
+        "WAIT" => std::str::from_utf8(c.bytes(c.peek()?)).ok()?.parse().ok(),
+        _ => Some(0),
+    }
+}
+
 /// `WAIT n` or `NOWAIT`, or nothing; `None` for WAIT without its number.
 fn eat_wait(c: &mut Cursor<'_>) -> Option<()> {
     if c.eat("WAIT") {
