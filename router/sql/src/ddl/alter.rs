@@ -78,7 +78,7 @@ pub enum AlterAction {
 /// Reads what follows ALTER.
 pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
     if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
-        return Some(Ddl::AlterDatabase(c.name()));
+        return Some(Ddl::AlterDatabase(database_name(c)));
     }
     c.eat_one(&["ONLINE", "IGNORE"]);
     c.eat("IGNORE");
@@ -110,6 +110,17 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
         c.next();
     }
     None
+}
+
+/// The name after ALTER DATABASE; `None` if the options follow at once.
+fn database_name(mut c: Cursor<'_>) -> Option<String> {
+    const RESERVED: [&str; 5] = ["DEFAULT", "CHARACTER", "CHAR", "COLLATE", "READ"];
+    // A database may have one of these names; an option follows it then.
+    const UNRESERVED: [&str; 3] = ["CHARSET", "COMMENT", "ENCRYPTION"];
+    let is_any = |n, words: &[&str]| words.iter().any(|w| c.is_word_at(n, w));
+    let option_follows = is_any(1, &RESERVED) || is_any(1, &UNRESERVED);
+    let is_option = is_any(0, &RESERVED) || is_any(0, &UNRESERVED) && !option_follows;
+    c.name().filter(|_| !is_option)
 }
 
 fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
@@ -215,8 +226,7 @@ fn is_rule_comment(mut c: Cursor<'_>) -> bool {
         return false;
     }
     c.eat_op(Op::Eq);
-    let text = c.string().unwrap_or_default().to_ascii_lowercase();
-    text.trim_start().starts_with("shard by")
+    c.string().is_some_and(|text| super::is_rule_text(&text))
 }
 
 /// The name of a column, which may have that of its table and database in front of it.
@@ -353,10 +363,10 @@ pub(super) fn foreign_keys(mut c: Cursor<'_>, end: usize) -> Vec<ForeignKeyClaus
             if !c.is_op(Op::LParen) {
                 c.name();
             }
-            columns = c.name_list().unwrap_or_default();
+            columns = c.key_columns().unwrap_or_default();
         } else if c.eat("REFERENCES") {
             if let Some(table) = c.object_name() {
-                let referred = c.name_list().unwrap_or_default();
+                let referred = c.key_columns().unwrap_or_default();
                 if c.eat("MATCH") {
                     c.next();
                 }
