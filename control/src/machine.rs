@@ -7,6 +7,8 @@ use shard::{ServerConn, ShardError};
 const USED_PERCENT_WARNING: u64 = 80;
 /// A disk this full is critical: writes stop soon.
 const USED_PERCENT_CRITICAL: u64 = 95;
+/// With a shorter timeout, replication silently turns asynchronous while a replica is repaired.
+const SEMI_SYNC_TIMEOUT_MS_MIN: u64 = 3_600_000;
 
 async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
     let answer = conn.run(sql).await?;
@@ -20,7 +22,11 @@ pub(crate) async fn inspect(
 ) -> Result<Vec<Finding>, ShardError> {
     let mut out = vec![disk(subject, conn).await?];
     out.extend(follows(subject, conn).await?);
-    out.push(match replica_count(conn).await? {
+    let replicas = replica_count(conn).await?;
+    if replicas.is_some_and(|n| n > 0) {
+        out.extend(lossy_replication(subject, conn).await?);
+    }
+    out.push(match replicas {
         Some(0) => Finding::new(
             Severity::Warning,
             subject,
@@ -34,6 +40,47 @@ pub(crate) async fn inspect(
         Some(n) => Finding::ok(subject, format!("{n} replicas follow it")),
     });
     Ok(out)
+}
+
+/// Warns of settings under which a promoted replica can lack acknowledged commits, or cannot be checked.
+async fn lossy_replication(
+    subject: &str,
+    conn: &mut ServerConn,
+) -> Result<Option<Finding>, ShardError> {
+    let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name = 'gtid_mode'";
+    let variables = rows(conn, sql).await?;
+    let value = |wanted: &str| {
+        // MySQL has two plugins, whose variables differ in this word.
+        let is_wanted = |name: &String| name.replace("_source_", "_master_") == wanted;
+        let row = variables
+            .iter()
+            .find(|row| row.first().is_some_and(is_wanted))?;
+        row.get(1).map(String::as_str)
+    };
+    let timeout_ms = value("rpl_semi_sync_master_timeout").and_then(|ms| ms.parse().ok());
+    let checks = [
+        (
+            value("gtid_mode").is_none_or(|mode| mode == "ON"),
+            "gtid_mode is not ON",
+        ),
+        (
+            value("rpl_semi_sync_master_enabled") == Some("ON"),
+            "semi-sync is off",
+        ),
+        (
+            value("rpl_semi_sync_master_wait_point") != Some("AFTER_COMMIT"),
+            "the semi-sync wait point is AFTER_COMMIT",
+        ),
+        (
+            timeout_ms.is_none_or(|ms: u64| ms >= SEMI_SYNC_TIMEOUT_MS_MIN),
+            "the semi-sync timeout is below an hour",
+        ),
+    ];
+    let wrong = Vec::from_iter(checks.iter().filter(|(ok, _)| !ok).map(|(_, text)| *text));
+    let text = format!("a failover can lose commits: {}", wrong.join(", "));
+    let advice =
+        "use GTIDs and semi-synchronous replication with AFTER_SYNC and a very long timeout";
+    Ok((!wrong.is_empty()).then(|| Finding::new(Severity::Warning, subject, text, advice)))
 }
 
 /// Counts registered replicas; `None` if the server refuses to tell. Other binlog readers, such as

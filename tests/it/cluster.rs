@@ -191,3 +191,15 @@ pub async fn error_of(c: &mut Conn, sql: &str) -> (u16, String) {
         other => panic!("{sql}: {other:?}"),
     }
 }
+
+/// A cluster whose servers take packets beyond the protocol's 16 MiB, and a connection with a database.
+pub async fn with_large_packets() -> (Cluster, Conn) {
+    let cluster = Cluster::start(
+        "large-packets",
+        2,
+        &["--shard-option", "max-allowed-packet=64M"],
+    );
+    let mut c = connect(cluster.port).await;
+    c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
+    (cluster, c)
+}

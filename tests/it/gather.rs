@@ -450,7 +450,7 @@ async fn an_error_while_rows_are_copied_ends_the_statement_alone() {
 /// A text that is written anew can take one packet more than the client's.
 #[tokio::test]
 async fn a_write_grows_beyond_a_packet() {
-    let (mut c, db) = database().await;
+    let (cluster, mut c) = crate::cluster::with_large_packets().await;
     let make = "CREATE TABLE e (tenant INT, id BIGINT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(200), KEY \
                 (tenant)) SHARD BY HASH (tenant)";
     c.query_drop(make).await.unwrap();
@@ -461,5 +461,5 @@ async fn a_write_grows_beyond_a_packet() {
     c.query_drop(insert).await.unwrap();
     let rows: Option<u32> = c.query_first("SELECT COUNT(*) FROM e").await.unwrap();
     assert_eq!(rows, Some(106_500));
-    c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
+    cluster.stop();
 }

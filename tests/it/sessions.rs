@@ -213,10 +213,7 @@ async fn a_failed_write_to_a_reference_table_stops_no_clock() {
 
 #[tokio::test]
 async fn large_values_both_ways() {
-    let large_packets = ["--shard-option", "max-allowed-packet=64M"];
-    let cluster = crate::cluster::Cluster::start("large-values", 2, &large_packets);
-    let mut c = connect(cluster.port).await;
-    c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
+    let (cluster, mut c) = crate::cluster::with_large_packets().await;
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v LONGBLOB) SHARD BY HASH (id)")
         .await
         .unwrap();

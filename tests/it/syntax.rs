@@ -75,16 +75,18 @@ async fn no_token_is_ignored() {
 #[tokio::test]
 async fn a_sharding_rule_survives_drop_database() {
     let (mut c, db) = database().await;
+    run(&mut c, &["CREATE SHARDING RULE FOR t HASH (id)"]).await;
     let script = [
-        "CREATE SHARDING RULE FOR t HASH (id)",
         &format!("DROP DATABASE {db}"),
         &format!("CREATE DATABASE {db}"),
         &format!("USE {db}"),
         "CREATE TABLE t (id INT PRIMARY KEY)",
     ];
-    run(&mut c, &script).await;
-    let shown: Vec<(String, String)> = c.query("SHOW CREATE TABLE t").await.unwrap();
-    assert!(shown[0].1.contains("SHARD BY HASH (id)"), "{shown:?}");
+    for _ in 0..2 {
+        run(&mut c, &script).await;
+        let shown: Vec<(String, String)> = c.query("SHOW CREATE TABLE t").await.unwrap();
+        assert!(shown[0].1.contains("SHARD BY HASH (id)"), "{shown:?}");
+    }
 }
 
 #[tokio::test]

@@ -48,5 +48,10 @@ async fn list(State(app): State<App>) -> Reply<Vec<RuleView>> {
         table: name.table.clone(),
         clause: rule.clause.clone(),
     };
-    Ok(Json(app.catalog().rules.iter().map(view).collect()))
+    let catalog = app.catalog();
+    let pending = catalog
+        .rules
+        .iter()
+        .filter(|(name, _)| !catalog.tables.contains_key(name));
+    Ok(Json(pending.map(view).collect()))
 }

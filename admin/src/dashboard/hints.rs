@@ -49,7 +49,7 @@ pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Cata
                 shown::percent(f.wait_us, f.total_us)
             ),
             "Look under Running for long transactions that hold connections; if there are none, raise \
-             pool.connections_per_shard.",
+             max_connections on the shards.",
         ));
     }
     if shown::percent(f.client_us, f.total_us) >= SHARE {

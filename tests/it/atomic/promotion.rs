@@ -98,6 +98,11 @@ async fn a_replica_that_lags_is_refused_unless_forced() {
     let mut bed = Bed::without_lines("lagging", "xa", 1, &[]).await;
     let mut replica = Replica::of(bed.ports[0]).await;
     replica.catch_up(&mut bed.behind[0]).await;
+    let (_, report) = at(bed.cluster.admin, &["inspect", "--output", "json"]);
+    assert!(
+        report.contains("1 replicas follow") && report.contains("semi-sync is off"),
+        "{report}"
+    );
     run(&mut replica.conn, &["STOP SLAVE", "RESET SLAVE ALL"]).await;
     let mut c = connect(bed.cluster.port).await;
     run(&mut c, &["INSERT INTO bank.moves VALUES (1, 1)"]).await;

@@ -24,7 +24,10 @@ impl Catalog {
             }
             Command::PutRule { table, rule } => next.put_rule(table, rule)?,
             Command::DropRule { table } => {
-                let gone = next.rules.remove(table);
+                let gone = next
+                    .rules
+                    .remove(table)
+                    .filter(|_| !self.tables.contains_key(table));
                 gone.ok_or_else(|| Rejected::Missing(format!("a waiting rule for {table}")))?;
             }
             Command::StartJob(new) => next.start_job(new)?,
@@ -195,7 +198,7 @@ impl Catalog {
         self.jobs.remove(&id);
         match effect {
             Effect::PutTable(table) => {
-                self.rules.remove(&table.name);
+                // Its sharding rule stays, and is pending again once the table is dropped.
                 let put = self.put_record(TableRecord::clone(table));
                 put.map_err(Rejected::Invalid)?;
             }
@@ -228,7 +231,7 @@ impl Catalog {
             Effect::DropDatabase(name) => {
                 self.databases.remove(name);
                 self.tables_mut().retain(|t, _| t.database != *name);
-                // Pending sharding rules stay: install scripts often begin with DROP DATABASE.
+                // Sharding rules stay: install scripts often begin with DROP DATABASE.
                 // One of this name that comes later is another database.
                 self.drop_grants(name);
             }
