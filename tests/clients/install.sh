@@ -9,7 +9,7 @@ python3 -c 'import pymysql, cryptography, sqlalchemy, django' 2>/dev/null ||
   python3 -m pip install --quiet "${python[@]}"
 { [ -d node_modules/mysql2 ] && [ -d node_modules/axe-core ] && [ -d node_modules/puppeteer-core ]; } ||
   npm install --no-save --silent --no-fund --no-audit --no-package-lock --ignore-scripts
-(cd go && go mod download)
+(cd go && go build -o /dev/null .)
 if [ ! -f build/Scenario.class ] || [ Scenario.java -nt build/Scenario.class ]; then
   mkdir -p build
   ls build/mysql-connector-j-*.jar >/dev/null 2>&1 ||

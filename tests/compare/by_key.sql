@@ -1,4 +1,5 @@
 -- Statements that look at rows of one sharding key at a time, and some that only seem to.
+-- reads: cross-shard
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, g VARCHAR(10), n INT, up INT) COMMENT 'shard by hash(id)'
 CREATE TABLE o (uid INT NOT NULL, id INT NOT NULL, v INT, w DECIMAL(10,2), t VARCHAR(8), PRIMARY KEY (uid, id)) COMMENT 'shard by hash(uid)'
 CREATE TABLE nil (uid INT NOT NULL PRIMARY KEY, a INT) COMMENT 'shard by hash(uid)'

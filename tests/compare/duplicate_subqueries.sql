@@ -1,4 +1,5 @@
 -- INSERT ... ON DUPLICATE KEY UPDATE with subqueries.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT, n TINYINT NOT NULL DEFAULT 0) COMMENT 'shard by hash(id)'
 CREATE TABLE child (t_id INT NOT NULL PRIMARY KEY, FOREIGN KEY (t_id) REFERENCES t (id) ON DELETE CASCADE) COMMENT 'shard by hash(t_id)'
 CREATE TABLE o (id INT NOT NULL PRIMARY KEY, g INT, w INT) COMMENT 'shard by hash(id)'

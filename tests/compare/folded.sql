@@ -1,4 +1,5 @@
 -- Aggregates that the proxy folds from all rows; none of these may need copies. With GROUP BY, a server joins rows that tie in any order, so there GROUP_CONCAT has a whole order.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, w VARCHAR(8) COLLATE utf8mb4_general_ci, v INT, p DECIMAL(10,3), d DOUBLE, f FLOAT, m DOUBLE(12,2), s VARCHAR(20) COLLATE utf8mb4_unicode_ci, l VARCHAR(20) CHARACTER SET latin1, b VARBINARY(20), e ENUM('z','a','m'), at DATETIME(2), tx TEXT, nil DOUBLE) COMMENT 'shard by hash(id)'
 CREATE TABLE two (k VARCHAR(8) COLLATE utf8mb4_general_ci NOT NULL, n INT NOT NULL, d DOUBLE, PRIMARY KEY (k, n)) COMMENT 'shard by hash(n)'
 CREATE TABLE nothing (id INT NOT NULL PRIMARY KEY, d DOUBLE) COMMENT 'shard by hash(id)'

@@ -1,4 +1,5 @@
 -- What only looks as if the proxy could fold it, or turns out to need a server.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, d DOUBLE, m DOUBLE(8,2), s VARCHAR(20) COLLATE utf8mb4_general_ci, u VARCHAR(20) CHARACTER SET utf16, l VARCHAR(20) CHARACTER SET latin1, tx TEXT, bi BIT(9)) COMMENT 'shard by hash(id)'
 CREATE TABLE heap (k INT NOT NULL, d DOUBLE) COMMENT 'shard by hash(k)'
 INSERT INTO t VALUES (1, 1, 1.7e308, 0.3, 'a', 'ä', 'ä', 'a longer text than fits', b'1'), (2, 1, 1.7e308, 0.1, 'A', 'b', 'b', 'é', b'100000001'), (3, 2, -0e0, 0.2, 'b', 'c', 'c', 'ééééééé', b'11'), (4, 3, 1e200, 1, 'B ', 'd', 'd', '', NULL), (5, 3, -1e200, 2, '1x', 'e', 'e', NULL, b'0'), (6, 4, 1e-40, 3, 'a', 'f', 'f', 'x', b'1'), (7, 4, 3e-40, 3.01, '2', 'g', 'g', 'y', b'1'), (8, 4, -9e-40, 7, 'c', 'h', 'h', 'z', b'1')

@@ -1,4 +1,5 @@
 -- What sharding proxies are known to refuse or to answer wrongly. A plain server answers each line, and the proxy answers the same.
+-- reads: cross-shard
 CREATE TABLE customer (id INT NOT NULL PRIMARY KEY, name VARCHAR(20) NOT NULL, city INT, boss INT, tags JSON) COMMENT 'shard by hash(id)'
 CREATE TABLE orders (id INT NOT NULL PRIMARY KEY, buyer INT, total DECIMAL(10,2), qty INT, state ENUM('new', 'paid', 'gone'), day DATE) COMMENT 'shard by hash(id)'
 CREATE TABLE lonely (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'

@@ -1,4 +1,5 @@
 -- Rows that a server leaves out, mends or changes instead of refusing them.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, n INT NOT NULL, v VARCHAR(9) NOT NULL DEFAULT 'd') COMMENT 'shard by hash(id)'
 CREATE TABLE ids (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, n INT NOT NULL) COMMENT 'shard by hash(id)'
 CREATE TABLE s (id INT NOT NULL PRIMARY KEY, m INT NOT NULL, w VARCHAR(9) NOT NULL) COMMENT 'shard by hash(id)'

@@ -1,4 +1,5 @@
 -- Reads whose parts each shard sorts, groups and limits, and that are merged; all must agree with one plain server.
+-- reads: cross-shard
 CREATE TABLE m (id INT NOT NULL PRIMARY KEY, g VARCHAR(10) COLLATE utf8mb4_general_ci, b VARCHAR(10) COLLATE utf8mb4_bin, l VARCHAR(12) CHARACTER SET latin1, u CHAR(8) COLLATE utf8mb4_unicode_ci, lv VARCHAR(8) COLLATE utf8mb4_uca1400_as_cs, np VARCHAR(8) COLLATE utf8mb4_nopad_bin, vb VARBINARY(6), tx TEXT, n INT, un BIGINT UNSIGNED, d DECIMAL(12,3), dd DECIMAL(60,5), f FLOAT, db DOUBLE, dt DATE, dtt DATETIME(3), ts TIMESTAMP NULL, ti TIME(2), y YEAR, e ENUM('z','a','m'), s SET('q','b'), bi BIT(9), z INT UNSIGNED ZEROFILL) COMMENT 'shard by hash(id)'
 CREATE TABLE k (m_id INT NOT NULL, id INT NOT NULL, v INT, w DECIMAL(10,2), PRIMARY KEY (m_id, id)) COMMENT 'shard by hash(m_id)'
 CREATE TABLE nil (id INT NOT NULL PRIMARY KEY, a INT, c VARCHAR(5)) COMMENT 'shard by hash(id)'

@@ -1,4 +1,5 @@
 -- Statements that only seem to do with partial results: all rows matter, or a constant would mean something else.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT, f DOUBLE, y YEAR, z INT(5) ZEROFILL, d DATE, s VARCHAR(20), k ENUM('b', 'a')) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, g INT, s VARCHAR(20) COLLATE utf8mb4_bin, k ENUM('a', 'b')) COMMENT 'shard by hash(id)'
 INSERT INTO t SELECT seq, seq MOD 3, seq * 7 MOD 11, seq / 7, 2000 + seq MOD 4, seq, '2026-01-01' + INTERVAL seq DAY, ELT(1 + seq MOD 4, 'a', 'A', 'a ', '1x'), 1 + seq MOD 2 FROM seq_1_to_30

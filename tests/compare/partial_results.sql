@@ -1,4 +1,5 @@
 -- Statements that move partial results alone: they run where a fifth of t may be copied. e has no rows, few has all on one shard.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT, p DECIMAL(10,2), u BIGINT UNSIGNED, d DATE, at DATETIME(3), s VARCHAR(20), f DOUBLE, nothing INT) COMMENT 'shard by hash(id)'
 CREATE TABLE o (a INT NOT NULL, b INT NOT NULL, g INT, w INT, s VARCHAR(20), PRIMARY KEY (a, b)) COMMENT 'shard by hash(a)'
 CREATE TABLE e (id INT NOT NULL PRIMARY KEY, g INT, v INT, d DATE) COMMENT 'shard by hash(id)'

@@ -1,4 +1,5 @@
 -- UPDATE and DELETE of tables that read views over several shards.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT) COMMENT 'shard by hash(id)'
 CREATE TABLE o (t_id INT NOT NULL, n INT NOT NULL, w INT, PRIMARY KEY (t_id, n)) COMMENT 'shard by hash(t_id)'
 CREATE TABLE r (id INT NOT NULL PRIMARY KEY, x INT) COMMENT 'shard by reference'

@@ -1,4 +1,5 @@
 -- Statements whose ORDER BY or GROUP BY shards do not get as it is; a server may refuse them all the same.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT, d DOUBLE) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 1, 10, 0.5), (2, 1, 10, 1.5), (3, 2, 20, 2.5), (4, 2, 20, 3.5), (5, 3, 30, 4.5), (6, 3, 30, 5.5)
 SET sql_mode = ''

@@ -1,4 +1,5 @@
 -- Conditions that shards judge with the session's settings and time; the statement warns and fails as on one server.
+-- reads: cross-shard
 SET time_zone = '+00:00', timestamp = 1780000000, sql_mode = ''
 CREATE TABLE a (id INT PRIMARY KEY, n INT, z INT, big BIGINT UNSIGNED, s VARCHAR(9), at TIMESTAMP(3) NULL, d DATETIME, doc TEXT) COMMENT 'shard by hash(id)'
 CREATE TABLE b (id INT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'

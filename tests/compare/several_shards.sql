@@ -1,4 +1,5 @@
 -- Reads that need rows of several shards together; everything a client sees must agree with one plain server.
+-- reads: cross-shard
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, name VARCHAR(20), city INT, born DATE, KEY (city)) COMMENT 'shard by hash(id)'
 CREATE TABLE o (id INT NOT NULL, u_id INT NOT NULL, total DECIMAL(10,2), at DATETIME(3), note TEXT, PRIMARY KEY (id, u_id), KEY (u_id)) COMMENT 'shard by hash(u_id)'
 CREATE TABLE i (o_id INT NOT NULL, n INT NOT NULL, what VARCHAR(30) COLLATE utf8mb4_bin, price DOUBLE, f FLOAT, PRIMARY KEY (o_id, n)) COMMENT 'shard by hash(o_id)'

@@ -1,4 +1,5 @@
 -- What a column of a view is beyond its type: copies lack it, so who needs it is refused.
+-- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, d DECIMAL(10,2), x DOUBLE(8,2)) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, w DECIMAL(20,10)) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 1, 1.37, 1.37), (2, 2, 2.74, 2.74), (3, 1, 4.11, 4.11), (4, 2, 5.48, 5.48)

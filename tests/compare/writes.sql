@@ -1,4 +1,5 @@
 -- Writes that need rows of several shards together; everything a client sees, and the rows after it, must agree with one plain server.
+-- reads: cross-shard
 CREATE TABLE a (id INT NOT NULL PRIMARY KEY, g INT, v VARCHAR(20), n INT, KEY (g)) COMMENT 'shard by hash(id)'
 CREATE TABLE b (id INT NOT NULL PRIMARY KEY, g INT, v VARCHAR(20) COLLATE utf8mb4_bin, at DATETIME(3)) COMMENT 'shard by hash(id)'
 CREATE TABLE two (k VARCHAR(10) NOT NULL, n INT NOT NULL, v INT DEFAULT 7, d DATE, PRIMARY KEY (k, n)) COMMENT 'shard by hash(k)'

@@ -9,7 +9,7 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 /// How long a start may take.
-const START: Duration = Duration::from_secs(30);
+const START: Duration = crate::wait::DEADLINE;
 
 /// A running `shardwright proxy`, killed when dropped.
 pub struct Configured {
@@ -116,7 +116,7 @@ impl Configured {
         let meta = if meta.is_empty() { &embedded } else { meta };
         let Site { host, loopback, .. } = *site;
         let mut text = format!(
-            "[proxy]\nlisten = \"{host}:{port}\"\nhandshake_timeout_ms = 2000\n\
+            "[proxy]\nlisten = \"{host}:{port}\"\n\
              explicit_ids = true\ntls_cert = \"{at}/cert.pem\"\n\
              tls_key = \"{at}/key.pem\"\n[meta]\n{meta}\
              [admin]\nlisten = \"{loopback}:{admin}\"\n"
@@ -137,7 +137,6 @@ impl Configured {
         let mut child = site
             .command(crate::binaries::SHARDWRIGHT)
             .args(["proxy", "--config", file.to_str().unwrap()])
-            .env("SHARDWRIGHT_ADMIN__DRIFT_CHECK_S", "1")
             .env("SHARDWRIGHT_ADMIN__CONNECTIONS_MAX", "20")
             .env("SHARDWRIGHT_ADMIN__HEAD_TIMEOUT_MS", "1000")
             .envs(settings.iter().copied())

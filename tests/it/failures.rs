@@ -269,7 +269,13 @@ async fn what_was_acknowledged_survives_the_death_of_a_shard() {
 
 #[test]
 fn a_client_that_says_nothing_is_shown_out() {
-    let own = Configured::start("silent", &servers_of(shared(), 1), &crate::logins::users());
+    let timeout = [("SHARDWRIGHT_PROXY__HANDSHAKE_TIMEOUT_MS", "500")];
+    let own = Configured::start_set(
+        "silent",
+        &servers_of(shared(), 1),
+        &crate::logins::users(),
+        &timeout,
+    );
     let mut raw = Raw::connect(own.port);
     assert!(raw.read().is_some(), "the greeting");
     // Either an error packet or the end; what counts is that it comes.

@@ -200,7 +200,7 @@ async fn a_read_only_transaction_writes_nowhere_and_ddl_commits_everywhere() {
 }
 
 /// The total of accounts on two shards, between which others transfer, as transactions of one kind see it.
-async fn totals(begin: &str, settings: &[&str]) -> Vec<i64> {
+async fn totals(begin: &str, settings: &[&str], rounds: usize) -> Vec<i64> {
     let one_by_one = async |reader: &mut Conn, _| {
         run(reader, &[begin]).await;
         let mut total = 0;
@@ -211,7 +211,7 @@ async fn totals(begin: &str, settings: &[&str]) -> Vec<i64> {
         run(reader, &["COMMIT"]).await;
         total
     };
-    beside_transfers(settings, 60, one_by_one).await
+    beside_transfers(settings, rounds, one_by_one).await
 }
 
 /// What `total` reads in each of so many rounds while others transfer.
@@ -256,21 +256,25 @@ async fn beside_transfers(
     for t in transfers {
         done += t.await.unwrap();
     }
-    assert!(done > 60, "only {done} transfers: nothing was in the way");
+    assert!(
+        done > rounds.min(60),
+        "only {done} transfers: nothing was in the way"
+    );
     seen
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consistent_snapshot_is_one_moment_of_all_shards() {
     let snapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
-    assert_eq!(totals(snapshot, &[]).await, [2000; 60]);
+    let rounds = crate::tier::by_tier(20, 60);
+    assert_eq!(totals(snapshot, &[], rounds).await, vec![2000; rounds]);
     let on = ["SET shardwright_consistent_read = ON"];
-    assert_eq!(totals("BEGIN", &on).await, [2000; 60]);
+    assert_eq!(totals("BEGIN", &on, rounds).await, vec![2000; rounds]);
     // A statement begins it.
     let without = [on[0], "SET autocommit = 0"];
-    assert_eq!(totals("DO 1", &without).await, [2000; 60]);
+    assert_eq!(totals("DO 1", &without, rounds).await, vec![2000; rounds]);
     // Without it there is something to see, or the test shows nothing.
-    assert_ne!(totals("BEGIN", &[]).await, [2000; 60]);
+    assert_ne!(totals("BEGIN", &[], 60).await, [2000; 60]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -293,7 +297,11 @@ async fn a_consistent_read_under_autocommit_is_one_moment_of_all_shards() {
         "SET shardwright_consistent_read = ON",
         "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     ];
-    assert_eq!(beside_transfers(&settings, 200, in_one).await, [2000; 200]);
+    let rounds = crate::tier::by_tier(80, 200);
+    assert_eq!(
+        beside_transfers(&settings, rounds, in_one).await,
+        vec![2000; rounds]
+    );
 }
 
 /// What SET TRANSACTION says is for the session's next transaction, whichever connection that gets.

@@ -104,8 +104,8 @@ async fn pipelined_after_a_second(cluster: &Cluster, sql: &'static str) -> f64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fast_reads_are_pipelined() {
-    // 64 connections to each shard, as anybody has who did not change it.
-    let cluster = Cluster::start("rush", 2, &[]);
+    // Fewer pipelines than the test has session profiles.
+    let cluster = Cluster::start("rush", 2, &["--connections", "64"]);
     let mut c = connect(cluster.port).await;
     for sql in [
         "CREATE DATABASE p",

@@ -73,8 +73,7 @@ impl Rng {
 
 /// Statements of each seed in this run.
 pub fn statements() -> usize {
-    let text = std::env::var("SHARDWRIGHT_RANDOM_STATEMENTS").ok();
-    text.map_or(STATEMENTS, |t| t.parse().unwrap())
+    crate::tier::count("SHARDWRIGHT_RANDOM_STATEMENTS", 60, STATEMENTS)
 }
 
 /// The two sides and what they said.
@@ -359,10 +358,11 @@ pub fn seeds() -> Range<u64> {
     seeds_or(SEEDS)
 }
 
-/// The seeds of a test whose soak run has `usual`; `make test` takes the first.
+/// The seeds of a test whose soak run has `usual`; `make test` takes the first few.
 fn seeds_or(usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("SHARDWRIGHT_RANDOM_SEEDS") else {
-        return crate::tier::by_tier(usual.start..usual.start + 1, usual);
+        let each_setting_once = usual.start..usual.end.min(usual.start + SETTINGS.len() as u64);
+        return crate::tier::by_tier(each_setting_once, usual);
     };
     let (from, to) = text
         .split_once("..")

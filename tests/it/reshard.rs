@@ -42,7 +42,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Until a redistribution is where it is to be.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = crate::wait::DEADLINE;
 
 async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
@@ -65,7 +65,7 @@ fn wait(cluster: &Cluster, what: &str, is_there: impl Fn(&[Value]) -> bool) {
             return;
         }
         assert!(Instant::now() < until, "{what}: {now:#?}");
-        std::thread::sleep(Duration::from_millis(100));
+        std::thread::sleep(Duration::from_millis(200));
     }
 }
 
@@ -110,7 +110,8 @@ async fn rows_move_there_and_back_under_load() {
         ],
     )
     .await;
-    let load = Load::start(&cluster, 20_000).await;
+    let accounts = crate::tier::by_tier(6_000, 20_000);
+    let load = Load::start(&cluster, accounts).await;
     let grow = ["quickstart", "--add-shards", "1", "--admin-port"];
     let grown = std::process::Command::new(crate::binaries::SHARDWRIGHT)
         .args(grow)
@@ -125,7 +126,7 @@ async fn rows_move_there_and_back_under_load() {
     start(&cluster, &["--spread"]);
     load.check().await;
     let spread = counts(&cluster, 3, "bank.account").await;
-    assert!(spread.iter().all(|n| *n > 5_000), "{spread:?}");
+    assert!(spread.iter().all(|n| *n > accounts / 4), "{spread:?}");
     let all: u64 = c
         .query_first("SELECT COUNT(*) FROM account")
         .await

@@ -16,8 +16,11 @@ use mysql_async::{Conn, Params, Row, Value};
 use script::Script;
 use std::collections::{BTreeMap, HashSet};
 
-/// Statements that templates make of one line, in an ordinary run.
-const OF_EACH_TEMPLATE: usize = 3;
+/// Statements that templates make of one line, unless all are asked for.
+fn of_each_template() -> usize {
+    crate::tier::by_tier(1, 3)
+}
+
 /// Rows of an INSERT that fills a table.
 const ROWS_EACH: usize = 200;
 /// Lists the tables that have rows.
@@ -239,7 +242,7 @@ pub async fn on_mysql(ours: Conn, theirs: Conn) {
         theirs,
         on_mysql,
     };
-    both.all(2, OF_EACH_TEMPLATE, &[]).await;
+    both.all(2, of_each_template(), &[]).await;
 }
 
 async fn compare(shards: usize, of_each: usize, only: &[&str]) {
@@ -256,7 +259,7 @@ async fn compare(shards: usize, of_each: usize, only: &[&str]) {
 #[tokio::test]
 async fn reads_of_whole_schemas_agree() {
     let Ok(chosen) = std::env::var("SHARDWRIGHT_COMPARE") else {
-        return compare(2, OF_EACH_TEMPLATE, &[]).await;
+        return compare(2, of_each_template(), &[]).await;
     };
     let (shards, schema) = match chosen.split_once(':') {
         Some((shards, schema)) => (shards, Some(schema)),
@@ -269,6 +272,6 @@ async fn reads_of_whole_schemas_agree() {
 async fn tpch_and_tpcc_agree_over_four_shards() {
     // What is chosen runs by itself.
     if std::env::var_os("SHARDWRIGHT_COMPARE").is_none() {
-        compare(4, OF_EACH_TEMPLATE, &["tpch", "tpcc"]).await;
+        compare(4, of_each_template(), &["tpch", "tpcc"]).await;
     }
 }

@@ -39,6 +39,13 @@ async fn exhaustion_fails_the_statement_with_1040_and_leaves_room_for_recovery()
     let mut bed = Bed::without_lines("exhausted", "compensating", 2, &small).await;
     let proxy = bed.proxy_with("[pool]\nwait_ms = 200\nconnections_per_shard = 500\n");
     let [a, b] = [bed.keys[0], bed.keys[1]];
+    // Undo triggers are created while no transaction holds the table.
+    let both = format!("INSERT INTO moves VALUES ({a}, 0), ({b}, 0)");
+    run(
+        &mut log_in(proxy.port).await.unwrap(),
+        &[&both, "DELETE FROM moves"],
+    )
+    .await;
     let (mut holders, read) = (Vec::new(), format!("SELECT 1 FROM moves WHERE k = {b}"));
     let mut c = loop {
         let mut c = log_in(proxy.port).await.unwrap();

@@ -291,7 +291,8 @@ async fn a_proxy_notices_drift_by_itself() {
     let servers = crate::configured::servers_of(crate::cluster::shared(), 1);
     let port = servers[0].port;
     let users = crate::logins::users();
-    let own = crate::configured::Configured::start("drifts", &servers, &users);
+    let often = [("SHARDWRIGHT_ADMIN__DRIFT_CHECK_S", "1")];
+    let own = crate::configured::Configured::start_set("drifts", &servers, &users, &often);
     let mut c = crate::cluster::connect_as(own.port, "both", crate::logins::PASSWORD).await;
     c.query_drop("CREATE DATABASE drifts").await.unwrap();
     c.query_drop("CREATE TABLE drifts.t (id INT PRIMARY KEY) SHARD BY HASH (id)")

@@ -39,6 +39,7 @@ fn run(seed: u64) {
 #[test]
 fn what_was_promised_holds_under_every_fault() {
     let seeds = std::env::var("SHARDWRIGHT_SIM_SEEDS");
-    let seeds = seeds.map_or(SEEDS, |n| n.parse().unwrap());
+    let is_soak = std::env::var_os("SHARDWRIGHT_SOAK").is_some();
+    let seeds = seeds.map_or(if is_soak { SEEDS } else { 4 }, |n| n.parse().unwrap());
     (1..=seeds).for_each(run);
 }

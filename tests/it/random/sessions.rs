@@ -2,7 +2,7 @@
 //! temporary tables, user variables, locks and settings, in sessions that follow each other on one pooled
 //! connection of the proxy and on a plain server.
 //!
-//! An ordinary run has 20,000 statements; more are asked for as for the other random statements.
+//! A soak run has 20,000 statements; more are asked for as for the other random statements.
 
 use super::{Rng, seeds_or, statements};
 use crate::cluster::{Cluster, connect, plain};

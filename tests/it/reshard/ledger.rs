@@ -64,7 +64,7 @@ async fn write(shared: Arc<Shared>, first: u64) {
         };
         while !shared.stop.load(Ordering::Relaxed) {
             // Else the table grows faster than many rounds can move it.
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(Duration::from_millis(crate::tier::by_tier(40, 10))).await;
             step += 1;
             let (id, value, sql) = change(&shared.known.lock().unwrap(), first, step);
             let done = c.query_drop(&sql).await;

@@ -43,6 +43,14 @@ fn next(seed: &mut u64) -> u64 {
     *seed
 }
 
+/// Unpaced writers take the CPU that resharding needs to catch up with them.
+async fn pace() {
+    tokio::time::sleep(std::time::Duration::from_millis(crate::tier::by_tier(
+        200, 0,
+    )))
+    .await;
+}
+
 async fn transfer(c: &mut Conn, from: u64, to: u64) -> Result<(), Error> {
     c.query_drop("BEGIN").await?;
     for (id, sign) in [(from, '-'), (to, '+')] {
@@ -62,6 +70,7 @@ async fn client(port: u16, accounts: u64, number: u64, shared: Arc<Shared>) {
     }
     let (mut seed, mut own) = (number * 7_919 + 1, 0);
     while !shared.stop.load(Ordering::Relaxed) {
+        pace().await;
         let (from, to) = (next(&mut seed) % accounts, next(&mut seed) % accounts);
         match transfer(&mut c, from.min(to), from.max(to)).await {
             Ok(()) => drop(shared.transfers.fetch_add(1, Ordering::Relaxed)),
@@ -91,6 +100,7 @@ async fn preparing_client(port: u16, shared: Arc<Shared>) {
     let prepare = "PREPARE note FROM 'INSERT INTO bank.note VALUES (?)'";
     c.query_drop(prepare).await.unwrap();
     while !shared.stop.load(Ordering::Relaxed) {
+        pace().await;
         let id = shared.notes.load(Ordering::Relaxed);
         c.query_drop(format!("SET @id = {id}")).await.unwrap();
         match c.query_drop("EXECUTE note USING @id").await {
@@ -163,6 +173,8 @@ impl Load {
 
     /// Ends the clients, and compares what they were told with what is there.
     pub async fn end(self) {
+        let transfers = || self.shared.transfers.load(Ordering::Relaxed);
+        crate::wait::eventually("100 transfers are done", async || transfers() > 100).await;
         self.check().await;
         self.shared.stop.store(true, Ordering::Relaxed);
         for client in self.clients {
@@ -184,6 +196,5 @@ impl Load {
         let done = self.shared.transfers.load(Ordering::Relaxed);
         let again = self.shared.again.load(Ordering::Relaxed);
         println!("{done} transfers, {again} tried again");
-        assert!(done > 100, "{done}");
     }
 }

@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# Runs the test tiers for the Makefile; docs/testing.md describes them.
+#   run.sh build | test [FILTER...] | test-mysql | soak [list | PART...]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+logs=$target/test-logs
+cores=$(nproc)
+# Tests mostly wait, so more run at once than there are cores.
+threads=${THREADS:-$((cores > 4 ? 12 : cores * 3))}
+# One set of features for all tiers: each other set is another build.
+packages=(--workspace --all-features)
+# These need a download.
+no_downloads=(--skip mysql:: --skip schemas::benchmarks)
+
+# run NAME CARGO_OPTIONS HARNESS_OPTION...: keeps what the servers log in NAME.log, and test times in NAME.times.
+run() {
+  local name=$1 status=0
+  mkdir -p "$logs"
+  # Built first, so that compiler errors are not hidden in the log.
+  cargo test "${packages[@]}" $2 --no-run --quiet || return
+  # The harness reports times only with its unstable options; the runner enables them for it alone.
+  cargo --config "target.'cfg(unix)'.runner='env RUSTC_BOOTSTRAP=1'" test "${packages[@]}" $2 --no-fail-fast -- \
+    -Zunstable-options --report-time --test-threads "$threads" "${@:3}" 2>"$logs/$name.log" |
+    tee "$logs/$name.out" || status=$?
+  sed -nE 's/^test (\S+) .*<([0-9.]+)s>$/\2 \1/p' "$logs/$name.out" | sort -rn >"$logs/$name.times"
+  echo "$name: $(wc -l <"$logs/$name.times") tests; times and logs are in $logs"
+  grep -h '^NOT TESTED' "$logs/$name.log" || true
+  if [ "$status" != 0 ]; then
+    grep -hE '^test .* FAILED|^error' "$logs/$name.out" "$logs/$name.log"
+  elif [ ! -s "$logs/$name.times" ]; then
+    echo "$name: no test matches" >&2
+    status=1
+  fi
+  return "$status"
+}
+
+# on_mysql VERSION FILTER...
+on_mysql() {
+  tests/servers/mysql.sh get "$target/mysql-$1" "$1" &&
+    SHARDWRIGHT_MYSQL=$target/mysql-$1 run "mysql-$1" "--test it" "${@:2}"
+}
+
+parts="\
+sql            SQL, protocol and administration, with all seeds and repetitions
+transactions   workloads under lost messages, kills and freezes, 4 rounds
+commit-steps   100 faults at each step of COMMIT, as a table
+tpcc           50 kills under TPC-C in each mode, network partitions, time to resolve
+reshard        resharding under unpaced load and 20 rounds of faults
+simulation     commits and cutovers on model shards (10,000 seeds), and the metadata service
+compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
+mysql-8.0      all tests with MySQL shards (needs micromamba)
+mysql-8.4      the same
+mysql-9        the same"
+
+soak_part() {
+  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
+  case $1 in
+    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: ;;
+    transactions) run "$1" "$it" atomic:: --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
+    commit-steps) run "$1" "$it" atomic::steps --show-output ;;
+    tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
+    # A core each, and a disk that slows the writers down, so that resharding catches up with them.
+    reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
+    simulation)
+      SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "--test it" sim:: ;;
+    compare)
+      tests/compare/benchmarks.sh "$target/benchmarks" || return
+      for shards in 1 2 4 7; do
+        SHARDWRIGHT_COMPARE=$shards SHARDWRIGHT_BENCHMARKS=$target/benchmarks \
+          run "compare-$shards" "--test it" schemas:: --show-output || return
+      done ;;
+    mysql-*) on_mysql "${1#mysql-}" mysql:: ;;
+    *) printf 'There is no part %s. The parts are:\n%s\n' "$1" "$parts" >&2; return 1 ;;
+  esac
+}
+
+case $1 in
+  # `cargo build` lists the sources of shardctl; without that list the tests would build it once more.
+  build) cargo build "${packages[@]}" --bins --tests ;;
+  test) run test --tests "${no_downloads[@]}" "${@:2}" ;;
+  test-mysql)
+    for version in 8.0 8.4; do
+      on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move
+    done ;;
+  soak)
+    [ "${2:-}" != list ] || exec echo "$parts"
+    export SHARDWRIGHT_SOAK=1
+    chosen=${*:2} failed=
+    for part in ${chosen:-$(cut -d' ' -f1 <<<"$parts")}; do soak_part "$part" || failed+=" $part"; done
+    [ -z "$failed" ] || { echo "Failed parts:$failed" >&2; exit 1; } ;;
+  *) sed -n 2,3p "$0" >&2; exit 2 ;;
+esac
