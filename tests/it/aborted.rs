@@ -11,34 +11,17 @@ mod inexact;
 mod settings;
 mod statements;
 
+use crate::cluster::Own;
 use crate::cluster::{Cluster, connect, error_of};
 use crate::configured::servers_of;
 use crate::objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The modes in which transactions are atomic.
 pub const MODES: [&str; 2] = ["xa", "compensating"];
-
-/// A cluster that ends with the thread of its test.
-struct Own(Option<Cluster>);
-
-impl Deref for Own {
-    type Target = Cluster;
-
-    fn deref(&self) -> &Cluster {
-        self.0.as_ref().unwrap()
-    }
-}
-
-impl Drop for Own {
-    fn drop(&mut self) {
-        self.0.take().unwrap().stop();
-    }
-}
 
 /// The test's own: to find the triggers of one relation a server reads all that it has, also those that other
 /// tests would have left.

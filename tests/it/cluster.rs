@@ -203,3 +203,20 @@ pub async fn with_large_packets() -> (Cluster, Conn) {
     c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
     (cluster, c)
 }
+
+/// A cluster that ends with the thread of its test.
+pub struct Own(pub Option<Cluster>);
+
+impl std::ops::Deref for Own {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        self.0.as_ref().unwrap()
+    }
+}
+
+impl Drop for Own {
+    fn drop(&mut self) {
+        self.0.take().unwrap().stop();
+    }
+}

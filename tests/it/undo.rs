@@ -6,19 +6,20 @@ mod interrupted;
 mod scenarios;
 pub mod twins;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Own};
 use mysql_async::prelude::Queryable;
 use scenarios::{SCENARIOS, Scenario};
-use std::sync::OnceLock;
 use twins::{Account, Twins, contents};
 use txn::undo::setup::{self, Kept};
 use txn::undo::{Others, Undone, driver};
 
 fn mariadb() -> Account<'static> {
-    static SERVER: OnceLock<Cluster> = OnceLock::new();
-    let server = SERVER.get_or_init(|| Cluster::start("undo", 1, &[]));
+    // A server for each test: setting up an undo log reads all triggers that the server has.
+    thread_local! {
+        static SERVER: Own = Own(Some(Cluster::start("undo", 1, &[])));
+    }
     Account {
-        port: server.shard_port,
+        port: SERVER.with(|server| server.shard_port),
         user: "root",
         password: "",
     }
