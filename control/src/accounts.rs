@@ -28,7 +28,7 @@ const PASSWORD_BYTES: usize = 24;
 /// What an account may do, by database.
 type ByDatabase = BTreeMap<String, Rights>;
 
-/// The accounts on one shard, for as long as the incarnation stays. They replicate, so a new primary has them.
+/// The accounts on one incarnation of a shard. They replicate, so a new primary has them.
 #[derive(Clone)]
 struct OnShard {
     incarnation: u64,

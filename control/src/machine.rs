@@ -47,7 +47,8 @@ async fn lossy_replication(
     subject: &str,
     conn: &mut ServerConn,
 ) -> Result<Option<Finding>, ShardError> {
-    let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name = 'gtid_mode'";
+    let sql = "SHOW GLOBAL VARIABLES \
+        WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name = 'gtid_mode'";
     let variables = rows(conn, sql).await?;
     let value = |wanted: &str| {
         // MySQL has two plugins, whose variables differ in this word.

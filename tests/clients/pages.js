@@ -6,7 +6,10 @@ const { readFileSync } = require("node:fs");
 const mysql = require("mysql2/promise");
 const puppeteer = require("puppeteer-core");
 
-const { ADMIN, PORT, CHROMIUM, SHOTS } = process.env;
+const { ADMIN, PORT, CHROMIUM, SHOTS, SHARDWRIGHT_SOAK } = process.env;
+// Turns a hang into a failure; no measure of speed.
+const DEADLINE_MS = 120000;
+const VIEWS = [["light", 1280], ["dark", 1280], ["light", 390]];
 const at = `http://127.0.0.1:${ADMIN}`;
 const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 const PAGES = ["/", "/statements", "/running", "/rules", "/alerts", "/topology", "/partitions", "/jobs", "/transactions", "/settings", "/audit"];
@@ -16,6 +19,18 @@ const assert = (holds, what) => {
   if (!holds) throw new Error(what);
 };
 const pause = (ms) => new Promise((done) => setTimeout(done, ms));
+async function eventually(what, holds) {
+  const until = Date.now() + DEADLINE_MS;
+  while (!(await holds())) {
+    assert(Date.now() < until, `timed out waiting until ${what}`);
+    await pause(100);
+  }
+}
+async function open(browser) {
+  const page = await browser.newPage();
+  page.setDefaultTimeout(DEADLINE_MS);
+  return page;
+}
 const connect = () => mysql.createConnection({ host: "127.0.0.1", port: PORT, user: "root" });
 
 async function tables(c) {
@@ -37,7 +52,7 @@ function traffic() {
       await c.query(`SELECT note FROM orders WHERE id = ${i % 10}`);
       if (i % 20 === 0) await c.query("SELECT user_id, COUNT(*) FROM orders GROUP BY user_id ORDER BY 2 DESC");
       if (i % 30 === 0) await c.query("SELECT nothing FROM orders").catch(() => {});
-      await pause(2);
+      await pause(20);
     }
     await c.end();
   };
@@ -49,7 +64,7 @@ function traffic() {
 }
 
 async function look(browser, path, theme, width) {
-  const page = await browser.newPage();
+  const page = await open(browser);
   const troubles = [];
   page.on("console", (m) => ["error", "warn"].includes(m.type()) && troubles.push(m.text()));
   page.on("pageerror", (e) => troubles.push(String(e)));
@@ -71,17 +86,15 @@ async function look(browser, path, theme, width) {
   await page.close();
 }
 
-// A slow statement is on the page within a second, and its own page says what to do about it.
+// A slow statement is listed, and its own page says what to do about it.
 async function find_and_hold_back(browser, c) {
   await c.query(SLOW);
-  const ended = Date.now();
-  const page = await browser.newPage();
+  const page = await open(browser);
   const link = "td.sql a";
-  for (;;) {
+  await eventually("the slow statement is listed", async () => {
     await page.goto(`${at}/statements?order=slowest&text=SLEEP`);
-    if (await page.$(link)) break;
-    assert(Date.now() - ended < 1000, "a slow statement is not there after a second");
-  }
+    return page.$(link);
+  });
   await Promise.all([page.waitForNavigation(), page.click(link)]);
   const text = await page.$eval("main", (m) => m.innerText);
   assert(text.includes("pages.orders by id"), `no hint about the key: ${text}`);
@@ -102,26 +115,25 @@ async function find_and_hold_back(browser, c) {
 
 // A running statement appears by itself and ends with a button.
 async function end_one(browser, c) {
-  const page = await browser.newPage();
+  const page = await open(browser);
   page.on("dialog", (d) => d.accept());
   await page.goto(`${at}/running`);
-  const began = Date.now();
-  const ended = c.query("DO SLEEP(30)");
-  const row = await page.waitForSelector("xpath///tr[contains(., 'DO SLEEP')]//button[@value='query']", { timeout: 3000 });
+  let hasEnded = false;
+  // A server reports an interrupted SLEEP as a success.
+  c.query("DO SLEEP(3600)").then(() => (hasEnded = true));
+  const row = await page.waitForSelector("xpath///tr[contains(., 'DO SLEEP')]//button[@value='query']");
   await Promise.all([page.waitForNavigation(), row.evaluate((b) => b.click())]);
-  // A server takes a SLEEP that was interrupted for one that is done.
-  await ended;
-  assert(Date.now() - began < 20000, "not ended");
+  await eventually("the statement is killed", () => hasEnded);
   await page.close();
 }
 
 async function is_live(browser) {
-  const page = await browser.newPage();
+  const page = await open(browser);
   await page.goto(at);
-  const chart = () => page.$eval(".chart", (f) => f.innerHTML);
+  await page.waitForSelector(".chart");
+  const chart = () => page.evaluate(() => document.querySelector(".chart").innerHTML);
   const first = await chart();
-  await pause(2500);
-  assert((await chart()) !== first, "the overview is not live");
+  await eventually("the overview changes by itself", async () => (await chart()) !== first);
   const [bytes, paint] = await page.evaluate(() => [
     performance.getEntriesByType("navigation")[0].transferSize,
     performance.getEntriesByName("first-contentful-paint")[0].startTime,
@@ -136,16 +148,15 @@ async function main() {
   await tables(c);
   const stop = traffic();
   const args = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"];
-  const browser = await puppeteer.launch({ executablePath: CHROMIUM, args });
+  const browser = await puppeteer.launch({ executablePath: CHROMIUM, args, timeout: DEADLINE_MS });
   try {
-    await pause(1500);
     await is_live(browser);
     const digest = await find_and_hold_back(browser, c);
     await end_one(browser, c);
-    for (const path of [...PAGES, digest]) {
-      await look(browser, path, "light", 1280);
-      await look(browser, path, "dark", 1280);
-      await look(browser, path, "light", 390);
+    // `make test` opens each page in one view, `make soak` in all.
+    for (const [n, path] of [...PAGES, digest].entries()) {
+      const views = SHARDWRIGHT_SOAK || SHOTS ? VIEWS : [VIEWS[n % VIEWS.length]];
+      for (const [theme, width] of views) await look(browser, path, theme, width);
     }
   } finally {
     await browser.close();

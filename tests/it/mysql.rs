@@ -1,5 +1,5 @@
-//! Shards that are real MySQL servers. `make test-mysql` installs them, names one in SHARDWRIGHT_MYSQL and runs
-//! the short suite; `make soak` runs all of these on each version.
+//! Shards that are real MySQL servers. `make test-mysql` installs them, names one in SHARDWRIGHT_MYSQL and
+//! runs the short suite; `make soak` runs all of these on each version.
 
 mod compared;
 mod documents;

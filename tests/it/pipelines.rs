@@ -95,6 +95,11 @@ async fn pipelined_after_a_second(cluster: &Cluster, sql: &'static str) -> f64 {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = counts(cluster).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+    let answered = readers.answers.load(Ordering::Relaxed);
+    eventually("the sample is large enough", async || {
+        readers.answers.load(Ordering::Relaxed) > answered + u64::from(CLIENTS) + 100
+    })
+    .await;
     let after = counts(cluster).await;
     readers.end().await;
     let (pipelined, others) = (after.0 - before.0, after.1 - before.1);

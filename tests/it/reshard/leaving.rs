@@ -3,13 +3,16 @@
 use super::load::Load;
 use super::run;
 use crate::cluster::{Cluster, connect, error_of};
-use crate::shardctl::{fine, json, refused};
+use crate::shardctl::{at, fine, json, refused};
+use crate::tier::by_tier;
 use crate::wait::eventually;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
 
 fn shards(cluster: &Cluster) -> Vec<String> {
     let all = json(cluster, &["shard", "list"]);
@@ -18,10 +21,59 @@ fn shards(cluster: &Cluster) -> Vec<String> {
         .collect()
 }
 
+/// A client that repeats its work until it is stopped, and counts the rounds that succeeded.
+struct Client {
+    progress: Arc<Progress>,
+    task: JoinHandle<()>,
+}
+
+#[derive(Default)]
+struct Progress {
+    stop: AtomicBool,
+    rounds: AtomicU32,
+}
+
+impl Progress {
+    async fn should_continue(&self) -> bool {
+        tokio::time::sleep(Duration::from_millis(by_tier(20, 0))).await;
+        !self.stop.load(Ordering::Relaxed)
+    }
+
+    fn count(&self) {
+        self.rounds.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Client {
+    fn start<F>(work: impl FnOnce(Arc<Progress>) -> F) -> Self
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let progress = Arc::<Progress>::default();
+        let task = tokio::spawn(work(progress.clone()));
+        Self { progress, task }
+    }
+
+    async fn until_more_rounds(&self, rounds: u32) {
+        let done = || self.progress.rounds.load(Ordering::Relaxed);
+        let wanted = done() + rounds;
+        eventually("a client makes progress", async || {
+            assert!(!self.task.is_finished(), "a client has failed");
+            done() >= wanted
+        })
+        .await;
+    }
+
+    async fn stop(self) {
+        self.progress.stop.store(true, Ordering::Relaxed);
+        self.task.await.unwrap();
+    }
+}
+
 /// Writes a reference table, and reads it in another session at once, which any shard may answer.
-async fn writes_and_reads(port: u16, stop: Arc<AtomicBool>) -> u32 {
+async fn writes_and_reads(port: u16, progress: Arc<Progress>) {
     let (mut writer, mut rows) = (connect(port).await, 0);
-    while !stop.load(Ordering::Relaxed) {
+    while progress.should_continue().await {
         rows += 1;
         let insert = format!("INSERT INTO home.log VALUES ('{rows}')");
         run(&mut writer, &[&insert]).await;
@@ -31,20 +83,20 @@ async fn writes_and_reads(port: u16, stop: Arc<AtomicBool>) -> u32 {
             .await
             .unwrap();
         assert_eq!(seen, Some(rows));
+        progress.count();
     }
-    rows
 }
 
 /// Transactions that begin wherever the database lives, and read what they have written.
-async fn sees_its_own_writes(port: u16, id: u32, stop: Arc<AtomicBool>) -> u32 {
+async fn sees_its_own_writes(port: u16, id: u32, progress: Arc<Progress>) {
     let mut c = connect(port).await;
     run(
         &mut c,
         &["USE home", &format!("INSERT INTO city VALUES ({id}, '0')")],
     )
     .await;
-    let (mut done, mut n) = (0, 0);
-    while !stop.load(Ordering::Relaxed) {
+    let mut n = 0;
+    while progress.should_continue().await {
         n += 1;
         let (update, select) = (
             format!("UPDATE city SET name = '{n}' WHERE id = {id}"),
@@ -59,7 +111,9 @@ async fn sees_its_own_writes(port: u16, id: u32, stop: Arc<AtomicBool>) -> u32 {
             && written
         {
             assert_eq!(seen, Some(n.to_string()));
-            done += u32::from(c.query_drop("COMMIT").await.is_ok());
+            if c.query_drop("COMMIT").await.is_ok() {
+                progress.count();
+            }
         }
         let ended = c.query_drop("ROLLBACK").await;
         // On a closed connection this loop would never give way.
@@ -68,11 +122,10 @@ async fn sees_its_own_writes(port: u16, id: u32, stop: Arc<AtomicBool>) -> u32 {
             "{ended:?}"
         );
     }
-    done
 }
 
 /// A temporary table is there until its shard is gone, whatever others do meanwhile.
-async fn keeps_its_temporary_table(port: u16) -> u32 {
+async fn keeps_its_temporary_table(port: u16, progress: Arc<Progress>) {
     let mut c = connect(port).await;
     let make = [
         "USE home",
@@ -80,17 +133,18 @@ async fn keeps_its_temporary_table(port: u16) -> u32 {
         "INSERT INTO own VALUES (1)",
     ];
     run(&mut c, &make).await;
-    let mut times = 0;
+    // Not stopped: it ends when its shard is gone.
     loop {
+        progress.should_continue().await;
         match c.query_first("SELECT n FROM own").await {
             Ok(n) => assert_eq!(n, Some(1)),
             Err(mysql_async::Error::Server(e)) => {
                 assert_ne!(e.code, 1146, "{e}");
-                return times;
+                return;
             }
-            Err(_) => return times,
+            Err(_) => return,
         }
-        times += 1;
+        progress.count();
     }
 }
 
@@ -123,6 +177,43 @@ async fn is_not_missed(cluster: &Cluster, c: &mut Conn) {
     assert!(error_of(c, sharded).await.1.contains("s3"));
 }
 
+const DRAIN: [&str; 5] = ["shard", "remove", "s3", "--drain", "--yes"];
+
+/// Drains a shard while clients use the reference tables on it.
+async fn drain_beside_clients(cluster: &Cluster) {
+    let port = cluster.port;
+    let mut clients = vec![Client::start(|p| writes_and_reads(port, p))];
+    clients.extend((100..116).map(|id| Client::start(|p| sees_its_own_writes(port, id, p))));
+    let temporary = Client::start(|p| keeps_its_temporary_table(port, p));
+    for client in clients.iter().chain([&temporary]) {
+        client.until_more_rounds(10).await;
+    }
+
+    // A transaction that has changed a reference table is waited for.
+    let mut writer = connect(port).await;
+    let change = ["BEGIN", "UPDATE home.city SET name = 'Roma' WHERE id = 2"];
+    run(&mut writer, &change).await;
+    let admin = cluster.admin;
+    let removal = tokio::task::spawn_blocking(move || at(admin, &DRAIN));
+    eventually("the removal waits for the transaction", async || {
+        assert!(!removal.is_finished(), "the removal has not waited");
+        let waits = |job: &Value| job["stage"] == "waiting for those who use the shard";
+        let jobs = json(cluster, &["reshard", "status"]);
+        let mut jobs = jobs.as_array().unwrap().iter();
+        jobs.any(|job| waits(job) && job["trouble"] != "")
+    })
+    .await;
+    run(&mut writer, &["COMMIT"]).await;
+    let (code, text) = removal.await.unwrap();
+    assert_eq!(code, 0, "{text}");
+
+    temporary.stop().await;
+    for client in clients {
+        client.until_more_rounds(3).await;
+        client.stop().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shard_leaves_under_load_and_does_not_come_back() {
     let cluster = Cluster::start("leaving", 3, &[]);
@@ -151,8 +242,7 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
         "still has rows of",
     );
     // It would find no table where it is.
-    let drain = ["shard", "remove", "s3", "--drain", "--yes"];
-    refused(&cluster, &drain, "procedure home.count_one uses home.one");
+    refused(&cluster, &DRAIN, "procedure home.count_one uses home.one");
     run(
         &mut c,
         &[
@@ -161,32 +251,10 @@ async fn a_shard_leaves_under_load_and_does_not_come_back() {
         ],
     )
     .await;
-    refused(&cluster, &drain, "procedure home.alone");
+    refused(&cluster, &DRAIN, "procedure home.alone");
     run(&mut c, &["DROP PROCEDURE alone"]).await;
 
-    // A transaction that has changed a reference table is waited for.
-    let mut writer = connect(cluster.port).await;
-    let change = ["BEGIN", "UPDATE home.city SET name = 'Roma' WHERE id = 2"];
-    run(&mut writer, &change).await;
-    let commits = tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_secs(4)).await;
-        run(&mut writer, &["COMMIT"]).await;
-    });
-    let stop = Arc::new(AtomicBool::new(false));
-    let log = tokio::spawn(writes_and_reads(cluster.port, stop.clone()));
-    let own =
-        (100..116).map(|id| tokio::spawn(sees_its_own_writes(cluster.port, id, stop.clone())));
-    let own: Vec<_> = own.collect();
-    let temporary = tokio::spawn(keeps_its_temporary_table(cluster.port));
-    fine(&cluster, &drain);
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    commits.await.unwrap();
-    stop.store(true, Ordering::Relaxed);
-    assert!(log.await.unwrap() > 10);
-    assert!(temporary.await.unwrap() > 10);
-    for own in own {
-        assert!(own.await.unwrap() > 3);
-    }
+    drain_beside_clients(&cluster).await;
     run(&mut c, &["DELETE FROM city WHERE id > 99"]).await;
     assert_eq!(shards(&cluster), ["s1", "s2"]);
     load.check().await;

@@ -23,13 +23,7 @@ impl Catalog {
                 shard.disabled = *disabled;
             }
             Command::PutRule { table, rule } => next.put_rule(table, rule)?,
-            Command::DropRule { table } => {
-                let gone = next
-                    .rules
-                    .remove(table)
-                    .filter(|_| !self.tables.contains_key(table));
-                gone.ok_or_else(|| Rejected::Missing(format!("a waiting rule for {table}")))?;
-            }
+            Command::DropRule { table } => next.drop_rule(table)?,
             Command::StartJob(new) => next.start_job(new)?,
             Command::Progress {
                 job,
@@ -80,6 +74,13 @@ impl Catalog {
             Command::DropSilence { number } => next.drop_silence(*number)?,
         }
         Ok(next)
+    }
+
+    fn drop_rule(&mut self, table: &TableName) -> Result<(), Rejected> {
+        if self.tables.contains_key(table) || self.rules.remove(table).is_none() {
+            return Err(Rejected::Missing(format!("a waiting rule for {table}")));
+        }
+        Ok(())
     }
 
     fn put_rule(&mut self, table: &TableName, rule: &PendingRule) -> Result<(), Rejected> {
