@@ -99,6 +99,13 @@ pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, OnShard>) ->
             let here = shard.get(&table.name.database);
             match here.and_then(|d| d.get(&table.name.table)) {
                 Some(info) => found.push((id, &info.definition)),
+                // A server lists no columns for an invalid view.
+                None if table.is_view() => out.push(Finding::new(
+                    Severity::Warning,
+                    format!("view {} on {}", table.name, catalog.shard_name(id)),
+                    "it is missing, or refers to a table or column that does not exist".to_string(),
+                    "CREATE OR REPLACE VIEW or DROP VIEW it through the proxy",
+                )),
                 None => out.push(critical(
                     catalog,
                     table,

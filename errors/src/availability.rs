@@ -45,7 +45,8 @@ area! {
     /// A KILL did not reach the shard: the client is let go, and the connection is closed. What the
     /// statement did outside of a transaction may have been done, or be done when the shard goes on.
     KillUnanswered { shard: String } = ER_QUERY_INTERRUPTED, Unavailable, AfterCheck:
-        "Query execution was interrupted, but shard {shard} does not answer: the statement may go on there";
+        "Query execution was interrupted, but shard {shard} does not answer or has no free connection: the \
+         statement may go on there";
 
     /// More sessions hold connections (by transactions, or by long statements) than there are. Only the
     /// statement fails: an open transaction stays open.

@@ -63,7 +63,6 @@ pub(crate) mod write;
 use self::bound::Bound;
 use self::request::Request;
 use crate::plans::CachedPlan;
-use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::{Session, Stop};
 use crate::worker::Worker;
@@ -71,7 +70,7 @@ use crate::worker::in_use::Using;
 use catalog::{Catalog, ShardId};
 use router::args::ParamRef;
 use router::stored_function::StoredCalls;
-use router::{RouteContext, SessionFacts};
+use router::{Forward, RouteContext, SessionFacts};
 use sql::Lexed;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -229,11 +228,13 @@ pub(crate) fn plan_again(
     (plan(worker, client, catalog, text, &mut lexed), lexed)
 }
 
-/// Any shard does: one that the transaction already uses, else by session number.
-pub(crate) fn any_shard(branches: &Branches, catalog: &Catalog, session: u32) -> ShardId {
+/// Picks a shard for work that any can do: one that the session already uses, else by session id among those
+/// that are up.
+pub(crate) fn any_shard(s: &Session, catalog: &Catalog) -> ShardId {
     // Temporary tables are where they are, and what stored code did is known there alone.
     // One that has left the cluster has old copies.
-    let mut used = branches
+    let mut used = s
+        .branches
         .iter()
         .filter(|b| catalog.shards.contains_key(&b.shard));
     let pinned = used.clone().find(|b| !b.pins.is_empty());
@@ -242,8 +243,35 @@ pub(crate) fn any_shard(branches: &Branches, catalog: &Catalog, session: u32) ->
         return b.shard;
     }
     let open = catalog.open_shards();
-    let n = session as usize % open.clone().count().max(1);
-    open.clone().nth(n).unwrap_or(ShardId(0))
+    let n = s.client.info.id as usize % open.clone().count().max(1);
+    let mut in_order = open.clone().skip(n).chain(open.take(n)).peekable();
+    let first = in_order.peek().copied().unwrap_or(ShardId(0));
+    in_order.find(|id| s.worker.is_up(*id)).unwrap_or(first)
+}
+
+/// Replaces a shard that is down, for a statement without tables: drivers send those to log in and to check
+/// connections. A session that has state on the shard gets its error.
+fn or_any_up(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
+    if !s.worker.is_up(shard) && s.branches.iter().all(|b| b.shard != shard) {
+        any_shard(s, catalog)
+    } else {
+        shard
+    }
+}
+
+/// The shard for a statement without tables that the planner has sent to `planned`.
+fn shard_without_tables(s: &Session, catalog: &Catalog, f: &Forward, planned: ShardId) -> ShardId {
+    let traits = f.traits;
+    if traits.named_locks || catalog.default_shard(s.client.database.name()) != Some(planned) {
+        return planned;
+    }
+    // It may mean a temporary table.
+    let shard = home_of_own_tables(s, catalog).unwrap_or(planned);
+    if traits.keeps_conditions && !traits.sequences && !traits.last_value {
+        or_any_up(s, catalog, shard)
+    } else {
+        shard
+    }
 }
 
 /// The shard of the current database, if the session has temporary tables there: it stays with them while the

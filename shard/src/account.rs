@@ -82,12 +82,12 @@ impl Manager {
         let by = self.identified(password);
         for verb in ["CREATE USER IF NOT EXISTS", "ALTER USER"] {
             let sql = format!("{verb} {account} {by} REQUIRE {tls} ACCOUNT UNLOCK");
-            self.conn.run(&sql).await?;
+            self.conn.run_write(&sql).await?;
         }
         if name.id == AccountId::OWN {
             // A lock wait across shards is found in the list of transactions.
             self.conn
-                .run(&format!("GRANT PROCESS ON *.* TO {account}"))
+                .run_write(&format!("GRANT PROCESS ON *.* TO {account}"))
                 .await?;
             self.see_lock_waits(&account).await?;
             self.see_routines(&account).await?;
@@ -119,7 +119,11 @@ impl Manager {
 
     /// Grants something that not every version of a server has.
     async fn grant_if_known(&mut self, what: &str, account: &str) -> Result<(), ShardError> {
-        match self.conn.run(&format!("GRANT {what} TO {account}")).await {
+        match self
+            .conn
+            .run_write(&format!("GRANT {what} TO {account}"))
+            .await
+        {
             Err(ShardError::Server { .. }) => Ok(()),
             other => other.map(|_| ()),
         }
@@ -169,7 +173,7 @@ impl Manager {
         }
         let (on, to) = (pattern(database), account(name));
         let sql = format!("GRANT {} ON {on}.* TO {to}", privileges.join(", "));
-        self.conn.run(&sql).await.map(|_| ())
+        self.conn.run_write(&sql).await.map(|_| ())
     }
 
     /// Lets every account there is do in a new database what it may do in every one.
@@ -193,7 +197,7 @@ impl Manager {
             let privileges = privileges::of_rows(everything).join(", ");
             let on = pattern(database);
             let sql = format!("GRANT {privileges} ON {on}.* TO {definer}");
-            self.conn.run(&sql).await?;
+            self.conn.run_write(&sql).await?;
         }
         Ok(())
     }
@@ -203,7 +207,7 @@ impl Manager {
         for name in self.list().await? {
             let (on, from) = (pattern(database), account(name));
             let sql = format!("REVOKE ALL PRIVILEGES ON {on}.* FROM {from}");
-            match self.conn.run(&sql).await {
+            match self.conn.run_write(&sql).await {
                 // There was none, or the account is gone.
                 Err(ShardError::Server { .. }) => {}
                 other => drop(other?),

@@ -194,6 +194,11 @@ impl ShardPool {
         all.push(Rc::downgrade(pipeline));
     }
 
+    /// True if the server passed its last health check.
+    pub fn is_up(&self) -> bool {
+        self.health.answers() == crate::Answers::Yes
+    }
+
     fn down(&self) -> Option<ShardError> {
         self.health.is_down().then(|| {
             let (shard, why) = (self.login.shard.to_string(), self.health.detail().error);

@@ -27,7 +27,16 @@ fn import(table: &str, clause: &str) -> String {
 
 fn not_imported(table: &str, clause: &str, why: &str) {
     refused(dba(), &["table", "import", table, clause], why);
-    assert_eq!(json(dba(), &["rule", "list"]), serde_json::json!([]));
+    // Other tests have rules in this cluster.
+    let rules = json(dba(), &["rule", "list"]);
+    let database = table.split('.').next();
+    assert!(
+        rules
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|rule| rule["database"].as_str() != database)
+    );
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use crate::admin::get;
 use crate::atomic::bed::{Bed, log_in};
 use crate::binaries::SHARDWRIGHT;
-use crate::cluster::{Cluster, connect, connect_as, plain, servers_are_copies, shared};
+use crate::cluster::{Cluster, connect, connect_as, error_of, plain, servers_are_copies, shared};
 use crate::configured::{Configured, servers_of};
 use crate::folder::Folder;
 use crate::logins::{PASSWORD, users};
@@ -27,13 +27,39 @@ async fn terminate(proxy: &Configured) {
 #[tokio::test]
 async fn a_proxy_stays_ready_while_a_shard_is_down() {
     let cluster = Cluster::start("ready", 2, &[]);
-    cluster.kill_shard("s2");
-    let down = "shardwright_shard_up{shard=\"s2\"} 0";
-    eventually("s2 is down", async || {
+    let schema = [
+        "CREATE DATABASE k DEFAULT SHARD s1",
+        "CREATE TABLE k.t (id INT PRIMARY KEY) SHARD BY HASH (id) ON (s2)",
+        "CREATE TABLE k.r (id INT PRIMARY KEY) SHARD BY REFERENCE",
+        "CREATE PROCEDURE k.p() SELECT 1",
+    ];
+    run(&mut connect(cluster.port).await, &schema).await;
+    cluster.kill_shard("s1");
+    let down = "shardwright_shard_up{shard=\"s1\"} 0";
+    eventually("s1 is down", async || {
         get(cluster.admin, "/metrics").contains(down)
     })
     .await;
     assert!(get(cluster.admin, "/readyz").starts_with("HTTP/1.1 200"));
+    // What drivers and pools send, in sessions that would begin on each shard.
+    for _ in 0..4 {
+        let mut c = connect(cluster.port).await;
+        let statements = [
+            "USE k",
+            "SET NAMES utf8mb4 COLLATE utf8mb4_bin",
+            "SET time_zone = '+01:00', sql_mode = CONCAT(@@sql_mode, ',NO_ZERO_DATE')",
+            "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+            "SELECT VERSION(), @@max_allowed_packet",
+            "SELECT * FROM r",
+            "BEGIN",
+            "INSERT INTO t VALUES (1)",
+            "SELECT 1",
+            "ROLLBACK",
+        ];
+        run(&mut c, &statements).await;
+        assert_eq!(c.exec_first("SELECT ? + 1", (1,)).await.unwrap(), Some(2));
+        assert_eq!(error_of(&mut c, "CALL p()").await.0, 1429);
+    }
     cluster.stop();
 }
 
@@ -46,10 +72,24 @@ async fn sighup_changes_nothing_and_sigterm_lets_transactions_finish() {
     run(&mut open, &["BEGIN", &first]).await;
     signal("-HUP", proxy.pid());
     let mut idle = log_in(proxy.port).await.unwrap();
+    let mut locker = log_in(proxy.port).await.unwrap();
+    run(
+        &mut locker,
+        &[
+            "CREATE TABLE dumped (id INT PRIMARY KEY)",
+            "LOCK TABLES dumped WRITE",
+        ],
+    )
+    .await;
     terminate(&proxy).await;
     assert!(log_in(proxy.port).await.is_none());
     assert!(idle.query_drop("DO 1").await.is_err());
     run(&mut open, &[&second, "COMMIT"]).await;
+    run(
+        &mut locker,
+        &["INSERT INTO dumped VALUES (1)", "UNLOCK TABLES"],
+    )
+    .await;
     eventually("the proxy exits", async || proxy.has_ended()).await;
     assert_eq!(bed.settled().await, [[1].into(), [1].into()]);
     bed.cluster.stop();

@@ -115,6 +115,9 @@ async fn tables_and_rules() {
         .await
         .unwrap();
     assert_eq!(json(ctl, &["table", "show", "ctl.later"])["kind"], "hash");
+    assert_eq!(json(ctl, &["rule", "list"])[0]["table"], "later");
+    fine(ctl, &["rule", "drop", "ctl.later"]);
+    assert_eq!(json(ctl, &["table", "show", "ctl.later"])["kind"], "hash");
     refused(ctl, &["rule", "drop", "ctl.later"], "does not exist");
 }
 

@@ -1,4 +1,4 @@
-//! Sharding rules that wait for their table.
+//! Sharding rules, which apply whenever their table is created.
 
 use super::{App, Reply};
 use crate::openapi::{Read, Resource, Schema, Variant};
@@ -12,7 +12,7 @@ pub(super) const RESOURCE: Resource = Resource {
     reads: &[Read {
         path: "/v1/rules",
         answer: "Rule[]",
-        summary: "Rules that wait for their table",
+        summary: "List sharding rules",
     }],
     schemas: &[Schema {
         name: "Rule",
@@ -48,10 +48,5 @@ async fn list(State(app): State<App>) -> Reply<Vec<RuleView>> {
         table: name.table.clone(),
         clause: rule.clause.clone(),
     };
-    let catalog = app.catalog();
-    let pending = catalog
-        .rules
-        .iter()
-        .filter(|(name, _)| !catalog.tables.contains_key(name));
-    Ok(Json(pending.map(view).collect()))
+    Ok(Json(app.catalog().rules.iter().map(view).collect()))
 }

@@ -142,3 +142,11 @@ fn what_an_earlier_version_made_is_read_once_its_shards_agree() {
     let (new, _) = refresh::unknown(&whole, &shards([Some(good()), Some(good())]));
     assert!(new.is_empty(), "it is known");
 }
+
+#[test]
+fn an_invalid_view_is_a_warning() {
+    let c = catalog(Placement::View(ShardId(1)), good());
+    let all = compare(&c, &shards([None, None]));
+    let all: Vec<_> = all.iter().map(|f| (f.severity, &*f.subject)).collect();
+    assert_eq!(all, [(Severity::Warning, "view d.t on s1")]);
+}

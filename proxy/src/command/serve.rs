@@ -79,7 +79,10 @@ impl Session {
             }
             info.register(cx.waker());
             // Decided here, between two commands, so that draining never interrupts a statement.
-            if registry.is_draining() && !branches.in_transaction() {
+            if registry.is_draining()
+                && !branches.in_transaction()
+                && !branches.iter().any(|b| b.pins.locked_tables)
+            {
                 info.kill(Kill::Connection);
                 return Poll::Ready(Err(ReadEnd::Gone));
             }

@@ -78,7 +78,7 @@ fn shard_that_knows(
     text: &[u8],
     lexed: &Lexed,
 ) -> Result<Option<ShardId>, Stop> {
-    let any = || super::any_shard(&s.branches, catalog, s.client.info.id);
+    let any = || super::any_shard(s, catalog);
     match &plan.plan {
         Plan::Local(local) => match **local {
             Local::SetStatement(at) | Local::ExplainOnShard(at) => {
@@ -108,7 +108,13 @@ fn shard_that_knows(
                 args: s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]),
                 session: SessionFacts::default(),
             };
-            Ok(Some(f.shard_to_prepare_on(&cx).unwrap_or_else(any)))
+            Ok(Some(match f.shard_to_prepare_on(&cx) {
+                Some(shard) if f.tables.is_empty() => {
+                    super::shard_without_tables(s, catalog, f, shard)
+                }
+                Some(shard) => shard,
+                None => any(),
+            }))
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::cursor::close_cursor;
 use super::{
-    Run, accepted, any_shard, call, found_first, home_of_own_tables, leased, pipelined, resolve,
+    Run, accepted, any_shard, call, found_first, leased, pipelined, resolve, shard_without_tables,
     sizes, text_keys, together,
 };
 use crate::session::{Done, Session};
@@ -22,7 +22,7 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
     }
     let mut routed = f.route(&run.route_context(s));
     if run.plan.text_keys.is_missing_any() {
-        let any = any_shard(&s.branches, run.catalog, s.client.info.id);
+        let any = any_shard(s, run.catalog);
         if text_keys::learn(&s.worker, run.catalog, any).await {
             routed = f.route(&run.route_context(s));
         }
@@ -40,14 +40,11 @@ pub(super) async fn forward(s: &mut Session, f: &Forward, run: Run<'_>) -> Done 
         return Box::pin(forward(s, f, all)).await;
     }
     let shard = match routed? {
-        // It may mean a temporary table.
-        Operator::One(shard) if f.tables.is_empty() && !run.plan.traits.named_locks => {
-            let is_home = run.catalog.default_shard(s.client.database.name()) == Some(shard);
-            let home = is_home.then(|| home_of_own_tables(s, run.catalog));
-            home.flatten().unwrap_or(shard)
+        Operator::One(shard) if f.tables.is_empty() => {
+            shard_without_tables(s, run.catalog, f, shard)
         }
         Operator::One(shard) => shard,
-        Operator::Any => any_shard(&s.branches, run.catalog, s.client.info.id),
+        Operator::Any => any_shard(s, run.catalog),
         Operator::Resolve(both) => return Box::pin(resolved_first(s, f, *both, run)).await,
         Operator::Find(both) => {
             if let Some(done) = Box::pin(found_first::run(s, f, &both.0, run)).await {

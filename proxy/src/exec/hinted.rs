@@ -88,7 +88,7 @@ async fn ask(
         ));
     }
     s.branches.release_idle();
-    let shard = any_shard(&s.branches, run.catalog, s.client.info.id);
+    let shard = any_shard(s, run.catalog);
     let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
     let asking = async {
         let mut lease = pool.lease(s.client.class, fresh, None).await?;

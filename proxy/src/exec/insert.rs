@@ -20,7 +20,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> D
     let cx = run.route_context(s);
     insert.note_text_keys(&cx.args);
     if run.plan.text_keys.is_missing_any() {
-        let any = any_shard(&s.branches, run.catalog, s.client.info.id);
+        let any = any_shard(s, run.catalog);
         text_keys::learn(&s.worker, run.catalog, any).await;
     }
     let ids = insert.row_ids(&cx.args, s.client.settings.zero_is_value)?;

@@ -116,7 +116,7 @@ async fn of_several(s: &mut Session, f: &Forward, operator: Operator, run: Run<'
         Operator::LockByKeys(route) => Box::pin(lock_by_keys::run(s, &route, run)).await,
         Operator::One(shard) => leased::run(s, shard, f.pin, run).await,
         Operator::Any => {
-            let shard = any_shard(&s.branches, run.catalog, s.client.info.id);
+            let shard = any_shard(s, run.catalog);
             leased::run(s, shard, f.pin, run).await
         }
     }

@@ -58,7 +58,7 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> Done {
     let parts = match &routed {
         Some(Operator::One(shard)) => return leased::run(s, *shard, None, run).await,
         Some(Operator::Any | Operator::LockEverywhere(_)) => {
-            let any = any_shard(&s.branches, run.catalog, s.client.info.id);
+            let any = any_shard(s, run.catalog);
             return leased::run(s, any, None, run).await;
         }
         Some(several) => {

@@ -31,7 +31,7 @@ pub(super) async fn run(
         Plan::Forward(f) if is_plain && f.is_sent_unchanged() => {
             let shard = match f.route(&inner.route_context(s)) {
                 Ok(Operator::One(shard)) => shard,
-                Ok(Operator::Any) => any_shard(&s.branches, run.catalog, s.client.info.id),
+                Ok(Operator::Any) => any_shard(s, run.catalog),
                 _ => return with_variables(s, at, (run, inner), statement).await,
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
@@ -86,9 +86,7 @@ async fn ask(s: &mut Session, head: &[u8], run: Run<'_>) -> Result<Assigned, Sto
         only: "variables of the session",
     })?;
     s.branches.release_idle();
-    let pool = s
-        .worker
-        .pool(any_shard(&s.branches, run.catalog, s.client.info.id))?;
+    let pool = s.worker.pool(any_shard(s, run.catalog))?;
     let (all, database) = (&s.client.settings.all, s.client.database.on_servers());
     let asking = async {
         let mut lease = pool.lease(s.client.class, all, database).await?;

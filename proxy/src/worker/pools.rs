@@ -70,6 +70,11 @@ impl Worker {
     }
 
     /// The instance that takes a shard's statements.
+    /// True if the shard's primary passed its last health check.
+    pub(crate) fn is_up(&self, shard: ShardId) -> bool {
+        self.pool(shard).is_ok_and(|pool| pool.is_up())
+    }
+
     pub(super) fn primary_of(&self, shard: ShardId) -> Option<InstanceId> {
         let catalog = self.catalog.borrow();
         Some(catalog.shards.get(&shard)?.primary().id)

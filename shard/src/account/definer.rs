@@ -115,7 +115,7 @@ impl Manager {
     ) -> Result<(), ShardError> {
         let account = definer.to_string();
         let sql = format!("CREATE USER IF NOT EXISTS {account} ACCOUNT LOCK");
-        self.conn.run(&sql).await?;
+        self.conn.run_write(&sql).await?;
         let sql = format!(
             "SELECT Db FROM mysql.db WHERE Host = '{}' AND User = {}",
             definer.host(),
@@ -127,7 +127,7 @@ impl Manager {
             let wanted = privileges::of_rows(*rights);
             if !wanted.is_empty() {
                 let sql = format!("GRANT {} ON {on}.* TO {account}", wanted.join(", "));
-                self.conn.run(&sql).await?;
+                self.conn.run_write(&sql).await?;
             }
             let gone: Vec<_> = ALL
                 .iter()
@@ -155,7 +155,7 @@ impl Manager {
 
     /// What was taken away already is no error.
     async fn revoke(&mut self, sql: &str) -> Result<(), ShardError> {
-        match self.conn.run(sql).await {
+        match self.conn.run_write(sql).await {
             Err(ShardError::Server { err, .. }) if [1133, 1141, 1147].contains(&err.code) => Ok(()),
             other => other.map(drop),
         }
@@ -164,6 +164,6 @@ impl Manager {
     /// A user is gone: what it defined gives 1449 from now on, as on one server.
     pub async fn drop_definer(&mut self, definer: &Definer) -> Result<(), ShardError> {
         let sql = format!("DROP USER IF EXISTS {definer}");
-        self.conn.run(&sql).await.map(drop)
+        self.conn.run_write(&sql).await.map(drop)
     }
 }

@@ -1,5 +1,6 @@
 //! GTID positions, and whether a server takes writes.
 
+use crate::conn::ServerAnswer;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use errors::AvailabilityError;
@@ -40,6 +41,12 @@ impl ServerConn {
             "its server is read-only".to_string(),
         );
         Err(AvailabilityError::Unreachable { shard, why }.into())
+    }
+
+    /// Runs a write of the management account after [`Self::require_writable`].
+    pub async fn run_write(&mut self, sql: &str) -> Result<ServerAnswer, ShardError> {
+        self.require_writable().await?;
+        self.run(sql).await
     }
 }
 

@@ -11,7 +11,7 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Rules that wait for their table.
+    /// List the rules that apply when their table is created.
     List,
     /// A rule for a table that will be created later, by a migration tool for instance.
     #[command(
@@ -27,7 +27,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         how: How,
     },
-    /// Take a waiting rule back.
+    /// Drop a rule. An existing table keeps its sharding.
     Drop {
         /// database.table
         table: String,

@@ -94,6 +94,27 @@ async fn a_proxy_with_an_outdated_catalog_decides_nothing_on_the_former_primary(
 }
 
 #[tokio::test]
+async fn a_read_only_primary_gets_no_errant_transactions() {
+    let mut bed = Bed::without_lines("read-only", "compensating", 2, &[]).await;
+    let proxy = bed.proxy();
+    let mut c = log_in(proxy.port).await.unwrap();
+    let mut root = connect(bed.cluster.port).await;
+    // s1 stays writable as the coordinator; s2 has no undo triggers yet.
+    run(&mut bed.behind[1], &["SET GLOBAL read_only = 1"]).await;
+    let before = position(&mut bed.behind[1]).await;
+    begin(&mut c, &bed, 1, 1).await;
+    error_of(
+        &mut c,
+        &format!("INSERT INTO moves VALUES ({}, 1)", bed.keys[1]),
+    )
+    .await;
+    error_of(&mut root, "CREATE DATABASE more").await;
+    assert_eq!(position(&mut bed.behind[1]).await, before);
+    drop(proxy);
+    bed.cluster.stop();
+}
+
+#[tokio::test]
 async fn a_replica_that_lags_is_refused_unless_forced() {
     let mut bed = Bed::without_lines("lagging", "xa", 1, &[]).await;
     let mut replica = Replica::of(bed.ports[0]).await;

@@ -35,7 +35,7 @@ pub(super) async fn note(
         undo_table(table),
         kept.as_secs().max(1)
     );
-    conn.run(&sql).await.map(drop)
+    conn.run_write(&sql).await.map(drop)
 }
 
 /// Undo triggers that proxies may rely on but the shard lacks, as (table, trigger name). Triggers that
@@ -88,5 +88,5 @@ pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
         }
     }
     let old = format!("DELETE FROM {NEEDED} WHERE needed_until < NOW() - INTERVAL 1 DAY");
-    conn.run(&old).await.map(drop)
+    conn.run_write(&old).await.map(drop)
 }

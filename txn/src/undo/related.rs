@@ -54,11 +54,11 @@ pub(super) async fn make(
         }
         let table = quote_qualified(&on.database, &on.table);
         let grant = format!("GRANT SELECT, TRIGGER ON {table} TO {DEFINER}");
-        conn.run(&grant).await?;
+        conn.run_write(&grant).await?;
         // One of the name may belong to a table that had this one's name before.
         there.retain(|(_, other)| *other != name);
         drop_trigger(conn, &on, &name).await?;
-        conn.run(&create).await?;
+        conn.run_write(&create).await?;
     }
     // Last: others rely on these until the new ones are there.
     there.retain(|(on, _)| may_change(on));
@@ -83,7 +83,7 @@ pub(super) async fn drop_from(conn: &mut ServerConn, table: &TableName) -> Resul
 /// Takes rights away from the triggers' account, as far as it has them.
 pub(super) async fn revoke(conn: &mut ServerConn, statements: &[String]) -> Result<(), ShardError> {
     for sql in statements {
-        match conn.run(sql).await {
+        match conn.run_write(sql).await {
             Err(ShardError::Server { err, .. }) if NO_GRANT.contains(&err.code) => {}
             other => drop(other?),
         }
@@ -225,5 +225,5 @@ async fn drop_all(conn: &mut ServerConn, triggers: Found) -> Result<(), ShardErr
 async fn drop_trigger(conn: &mut ServerConn, on: &TableName, name: &str) -> Result<(), ShardError> {
     let name = quote_qualified(&on.database, name);
     let sql = format!("DROP TRIGGER IF EXISTS {name}");
-    conn.run(&sql).await.map(drop)
+    conn.run_write(&sql).await.map(drop)
 }

@@ -133,7 +133,7 @@ async fn make(
     }
     let tables = undo.create_guard().into_iter().chain([undo.create()]);
     for sql in tables.chain(undo.grant()) {
-        conn.run(&sql).await?;
+        conn.run_write(&sql).await?;
     }
     for (name, sql) in wanted {
         if fits && is_current(&name) {
@@ -143,9 +143,10 @@ async fn make(
         // replaced in one step: others rely on it.
         if !there.iter().any(|t| t.name == name) {
             let name = quote_qualified(&table.database, &name);
-            conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
+            conn.run_write(&format!("DROP TRIGGER IF EXISTS {name}"))
+                .await?;
         }
-        conn.run(&sql).await?;
+        conn.run_write(&sql).await?;
     }
     related::make(conn, &undo, for_keys, is_at_rest).await?;
     Ok(Kept::Ready)
@@ -204,7 +205,7 @@ pub(super) async fn remove(
     related::revoke(conn, &revoke_beside(table)).await?;
     let guard = guard_table(&images);
     let sql = format!("DROP TABLE IF EXISTS {guard}, {images}");
-    conn.run(&sql).await?;
+    conn.run_write(&sql).await?;
     Ok(None)
 }
 
@@ -215,7 +216,8 @@ async fn drop_triggers(
 ) -> Result<(), ShardError> {
     for trigger in triggers(conn, table, kinds).await? {
         let name = quote_qualified(&table.database, &trigger.name);
-        conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
+        conn.run_write(&format!("DROP TRIGGER IF EXISTS {name}"))
+            .await?;
     }
     Ok(())
 }

@@ -77,8 +77,8 @@ impl Catalog {
     }
 
     fn drop_rule(&mut self, table: &TableName) -> Result<(), Rejected> {
-        if self.tables.contains_key(table) || self.rules.remove(table).is_none() {
-            return Err(Rejected::Missing(format!("a waiting rule for {table}")));
+        if self.rules.remove(table).is_none() {
+            return Err(Rejected::Missing(format!("a sharding rule for {table}")));
         }
         Ok(())
     }

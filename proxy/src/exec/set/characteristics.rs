@@ -1,7 +1,7 @@
 //! SET SESSION TRANSACTION, tx_isolation and the like are for the transactions that come: an open one stays
 //! what it is, on shards that it has not touched yet, too.
 
-use crate::exec::{Run, default_shard, leased};
+use crate::exec::{Run, default_shard, leased, or_any_up};
 use crate::session::settings::is_on;
 use crate::session::{Session, Stop};
 use errors::SettingError;
@@ -98,7 +98,7 @@ async fn of_server(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, 
     let held = s.branches.iter().next().map(|b| b.shard);
     let shard = match held {
         Some(shard) => shard,
-        None => default_shard(s, run.catalog)?,
+        None => or_any_up(s, run.catalog, default_shard(s, run.catalog)?),
     };
     let acquired = s
         .branches

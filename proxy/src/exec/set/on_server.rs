@@ -1,7 +1,9 @@
 //! A SET on a server connection, and what the variables are afterwards.
 
 use super::text::{ServerText, lex};
-use crate::exec::{Run, any_shard, default_shard, state_changed, user_variables};
+use crate::exec::{
+    Run, any_shard, default_shard, or_any_up, shard_without_tables, state_changed, user_variables,
+};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::waiting::Ending;
 use crate::session::{Session, Stop};
@@ -132,7 +134,7 @@ pub(super) fn shard_for(s: &Session, asked: &ServerText) -> Result<Option<ShardI
     if asked.expressions.is_empty() {
         return match s.branches.iter().next() {
             Some(branch) => Ok(Some(branch.shard)),
-            None => default_shard(s, &catalog).map(Some),
+            None => Ok(Some(or_any_up(s, &catalog, default_shard(s, &catalog)?))),
         };
     }
     let mut select = b"SELECT ".to_vec();
@@ -154,9 +156,12 @@ pub(super) fn shard_for(s: &Session, asked: &ServerText) -> Result<Option<ShardI
         Plan::Refuse(r) => return Err(r.clone().into()),
         _ => Operator::Any,
     };
-    match operator {
-        Operator::One(shard) => Ok(Some(shard)),
-        Operator::Any => Ok(Some(any_shard(&s.branches, &catalog, s.client.info.id))),
+    match (operator, &planned.plan) {
+        (Operator::One(shard), Plan::Forward(f)) if f.tables.is_empty() => {
+            Ok(Some(shard_without_tables(s, &catalog, f, shard)))
+        }
+        (Operator::One(shard), _) => Ok(Some(shard)),
+        (Operator::Any, _) => Ok(Some(any_shard(s, &catalog))),
         _ => Ok(None),
     }
 }

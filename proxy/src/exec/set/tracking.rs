@@ -121,7 +121,7 @@ async fn shown(
     run: Run<'_>,
 ) -> Result<Vec<(String, String)>, Stop> {
     let held = s.branches.iter().next().map(|b| b.shard);
-    let shard = held.unwrap_or_else(|| any_shard(&s.branches, run.catalog, s.client.info.id));
+    let shard = held.unwrap_or_else(|| any_shard(s, run.catalog));
     let raw = s.client.settings.mode.no_backslash_escapes;
     s.branches
         .acquire_to_read(&s.worker, &s.client, shard, false)
