@@ -10,6 +10,7 @@ mod admin_tls;
 mod apart;
 mod atomic;
 mod attacks;
+mod bare_server;
 mod binaries;
 mod cached_columns;
 mod clients;

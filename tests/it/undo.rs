@@ -6,7 +6,7 @@ mod interrupted;
 mod scenarios;
 pub mod twins;
 
-use crate::cluster::{Cluster, Own};
+use crate::bare_server::BareServer;
 use mysql_async::prelude::Queryable;
 use scenarios::{SCENARIOS, Scenario};
 use twins::{Account, Twins, contents};
@@ -14,12 +14,13 @@ use txn::undo::setup::{self, Kept};
 use txn::undo::{Others, Undone, driver};
 
 fn mariadb() -> Account<'static> {
-    // A server for each test: setting up an undo log reads all triggers that the server has.
+    // A server for each test: setting up an undo log reads all triggers that the server has. No proxy: its
+    // recovery would lock the test's provisional branches.
     thread_local! {
-        static SERVER: Own = Own(Some(Cluster::start("undo", 1, &[])));
+        static SERVER: BareServer = BareServer::start("undo");
     }
     Account {
-        port: SERVER.with(|server| server.shard_port),
+        port: SERVER.with(|server| server.port),
         user: "root",
         password: "",
     }

@@ -56,13 +56,10 @@ async fn an_attempt_that_dies_anywhere_changes_nothing() {
             });
             last = sql;
         }
-        let thread = conn.thread_id;
         drop(conn);
-        // Its locks go a little later, and the next attempt waits for none.
-        let there = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {thread}");
-        while twins.plain.query_first(&there).await.unwrap() == Some(1) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        // The server releases the attempt's locks a little later, and the next attempt waits for none.
+        let released = "SELECT 1 FROM shardwright_sys.provisional FOR UPDATE";
+        twins.plain.query_drop(released).await.unwrap();
         if last == "COMMIT" {
             break;
         }

@@ -5,6 +5,7 @@ use crate::cluster::connect_as;
 use catalog::TableName;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
+use shard::account::prepare_system;
 use shard::{ConnClass, Login, ServerConn, Timeouts};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -119,19 +120,6 @@ async fn until_ready(mut attempt: impl AsyncFnMut() -> Kept) {
     assert_eq!(kept, Kept::Ready);
 }
 
-/// What undo needs of the server, as the proxies make it.
-async fn prepare(c: &mut Conn) {
-    for sql in [
-        "CREATE DATABASE IF NOT EXISTS shardwright_sys",
-        "CREATE TABLE IF NOT EXISTS shardwright_sys.provisional \
-         (gid BINARY(16) PRIMARY KEY, obstacle VARCHAR(500))",
-        "CREATE TABLE IF NOT EXISTS shardwright_sys.imaged \
-         (images VARCHAR(64) PRIMARY KEY, needed_until TIMESTAMP)",
-    ] {
-        c.query_drop(sql).await.unwrap();
-    }
-}
-
 impl<'a> Twins<'a> {
     /// Makes the databases, fills them, and sets up what keeps images in the first.
     pub async fn new(account: Account<'a>, setup: &[&str]) -> Twins<'a> {
@@ -139,7 +127,7 @@ impl<'a> Twins<'a> {
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("undo{n}");
         let mut conns = Vec::new();
-        prepare(&mut account.connect().await).await;
+        prepare_system(&account.login()).await.unwrap();
         for suffix in ["kept", "plain", "never"] {
             let mut c = account.connect().await;
             let db = format!("{name}_{suffix}");
