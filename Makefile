@@ -80,4 +80,4 @@ bench: install-bench-tools build
 
 # Coverage-guided fuzzing of everything that parses; SECONDS_EACH=60 a target.
 fuzz:
-	fuzz/run.sh
+	tests/fuzz/run.sh

@@ -307,7 +307,7 @@ mod tests {
 
     #[test]
     fn the_documented_file_is_read() {
-        let page = include_str!("../docs/configuration.md");
+        let page = include_str!("../docs/reference/configuration.md");
         let (_, rest) = page.split_once("```toml\n").unwrap();
         let (file, _) = rest.split_once("```").unwrap();
         let c = parse(file, env(&[]).into_iter()).unwrap();

@@ -56,14 +56,14 @@ pub async fn serve(
     orders: Arc<Orders>,
     port: AdminPort,
 ) {
-    let limits = port::Limits {
+    let limits = http_listener::Limits {
         connections: port.connections_max,
         handshake: HANDSHAKE_TIME,
         head: port.head_time,
     };
     let pages = dashboard::routes(orders.clone(), port.access.clone(), port.tls.is_some());
     let routes = routes(status, orders, port.access, Hosts::new(port.hosts), pages);
-    port::serve(listener, routes, port.tls, limits, std::future::pending()).await;
+    http_listener::serve(listener, routes, port.tls, limits, std::future::pending()).await;
 }
 
 fn routes(

@@ -1,4 +1,4 @@
-# Alerts for Prometheus: rule_files in its configuration names this file. What each metric means: docs/metrics.md.
+# Alerts for Prometheus: rule_files in its configuration names this file. What each metric means: docs/reference/metrics.md.
 groups:
   - name: shardwright
     rules:

@@ -2,7 +2,7 @@
 
 use crate::api;
 use crate::node::MetaNode;
-use port::Limits;
+use http_listener::Limits;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -28,5 +28,5 @@ pub struct Port {
 /// Serves a node until it stops.
 pub async fn serve(node: MetaNode, listener: TcpListener, port: Port) {
     let routes = api::routes(node.clone(), &port.token, &port.address);
-    port::serve(listener, routes, port.tls, LIMITS, node.stopping()).await;
+    http_listener::serve(listener, routes, port.tls, LIMITS, node.stopping()).await;
 }

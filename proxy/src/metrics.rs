@@ -120,7 +120,7 @@ impl Builder {
     fn statements_refused(&mut self) -> [Counter; ErrorClass::ALL.len()] {
         self.each(
             "statements_refused",
-            "Statements that the proxy did not run or gave up, by class of the error (docs/errors.md)",
+            "Statements that the proxy did not run or gave up, by class of the error (docs/reference/errors.md)",
             "class",
             ErrorClass::ALL.map(|class| (class.name(), refusals_of(class))),
         )

@@ -296,14 +296,17 @@ fn the_page_on_sql_is_current() {
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/examples.txt");
     let examples = std::fs::read_to_string(examples).unwrap();
     let now = sql_page::markdown(&examples, |sql| show(&catalog, sql));
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/sql.md");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/reference/sql-examples.md"
+    );
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(path, &now).unwrap();
     }
     let kept = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         kept == now,
-        "docs/sql.md is stale: UPDATE_GOLDEN=1 cargo test -p shardwright-router"
+        "docs/reference/sql-examples.md is stale: UPDATE_GOLDEN=1 cargo test -p shardwright-router"
     );
 }
 

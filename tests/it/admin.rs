@@ -76,7 +76,7 @@ fn the_metrics_are_those_that_the_documentation_names() {
     let name = |l: &str| l.split(' ').next().unwrap().replacen("shardwright_", "", 1);
     let mut shown: Vec<String> = types.map(name).collect();
     shown.sort_unstable();
-    let documentation = include_str!("../../docs/metrics.md");
+    let documentation = include_str!("../../docs/reference/metrics.md");
     let rows = documentation.lines().filter_map(|l| l.strip_prefix("| "));
     let first = rows.filter_map(|l| l.split(" |").next());
     let mut named: Vec<_> = first

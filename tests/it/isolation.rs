@@ -1,5 +1,5 @@
 //! What each isolation level promises over several shards, by the names of the anomalies, as in
-//! docs/transactions.md. An anomaly that can happen is shown too, so that the table there stays true.
+//! docs/guides/transactions.md. An anomaly that can happen is shown too, so that the table there stays true.
 //! What differs between the modes, while a COMMIT is on its way, is in `aborted/anomalies.rs`.
 
 use crate::aborted::{MODES, two_sessions_at};

@@ -1,40 +1,42 @@
-//! Packages and what each may depend on.
+//! The top-level directories are layers: a crate depends only on its own directory and on earlier ones.
 
 use super::source::root;
 use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
 
-/// Package folders by layer. A package may depend on lower layers, and on these of its own.
-const LAYERS: [(&str, u8, &[&str]); 22] = [
-    ("wire", 0, &[]),
-    ("errors", 0, &[]),
-    ("router/sql", 0, &[]),
-    ("meta/catalog", 0, &[]),
-    ("admin/types", 0, &["catalog", "stats"]),
-    ("stats", 0, &[]),
-    ("stats/supervisor", 1, &[]),
-    ("tls", 1, &[]),
-    ("router", 1, &[]),
-    ("shard", 1, &["supervisor"]),
-    ("schema", 1, &["router", "shard"]),
-    ("port", 1, &[]),
-    ("peers", 1, &["meta-client", "supervisor"]),
-    ("meta/client", 1, &["supervisor"]),
-    ("meta", 1, &["meta-client", "port", "supervisor", "tls"]),
-    ("txn", 2, &[]),
-    ("rebalance", 2, &["txn"]),
-    ("control", 2, &["rebalance", "txn"]),
-    ("proxy", 3, &[]),
-    ("admin", 3, &[]),
-    ("shardctl", 4, &[]),
-    (".", 4, &[]),
+/// The top-level directories that hold crates, lowest layer first. `.` is the binary in `src/`.
+const LAYERS: [&str; 10] = [
+    "protocol",
+    "stats",
+    "meta",
+    "router",
+    "shard",
+    "txn",
+    "rebalance",
+    "proxy",
+    "admin",
+    ".",
 ];
 
-/// Packages that a pure leaf must not have.
-const NOT_IN_LEAVES: [&str; 6] = ["tokio", "socket2", "tracing", "rand", "axum", "libc"];
+/// Top-level directories that hold no crate of the workspace.
+const OTHER_DIRECTORIES: [&str; 5] = ["benches", "deploy", "docs", "src", "tests"];
 
-/// All that shardctl may have of the workspace: a client links none of the server.
-const OF_SHARDCTL: [&str; 7] = [
+/// Crates without I/O, clock or randomness.
+const PURE_CRATES: [&str; 7] = [
+    "protocol/wire",
+    "protocol/errors",
+    "stats",
+    "meta/catalog",
+    "router/sql",
+    "router",
+    "admin/types",
+];
+
+/// Libraries that a pure crate must not use.
+const IMPURE_LIBRARIES: [&str; 6] = ["tokio", "socket2", "tracing", "rand", "axum", "libc"];
+
+/// The only workspace crates that shardctl may link: a client contains none of the server.
+const SHARDCTL_DEPENDENCIES: [&str; 7] = [
     "admin-types",
     "catalog",
     "meta-client",
@@ -49,32 +51,26 @@ fn manifest(dir: &str) -> Table {
     std::fs::read_to_string(path).unwrap().parse().unwrap()
 }
 
-/// Folders of the workspace's packages, the root's own among them.
-fn members() -> BTreeSet<String> {
-    let listed = manifest(".")["workspace"]["members"]
-        .as_array()
-        .unwrap()
-        .clone();
-    let mut members: BTreeSet<_> = listed
-        .iter()
-        .map(|m| m.as_str().unwrap().to_string())
-        .collect();
-    members.insert(".".to_string());
-    members
+/// The directories of the workspace's crates, including the root.
+fn members() -> Vec<String> {
+    let workspace = manifest(".");
+    let listed = workspace["workspace"]["members"].as_array().unwrap();
+    let listed = listed.iter().map(|m| m.as_str().unwrap());
+    listed.chain(["."]).map(String::from).collect()
 }
 
-/// Folder by the name that others depend on it with.
-fn folders() -> BTreeMap<String, String> {
+/// The directory of each workspace crate, by dependency name.
+fn directories() -> BTreeMap<String, String> {
     let workspace = manifest(".");
     let dependencies = workspace["workspace"]["dependencies"].as_table().unwrap();
-    let folder = |(name, d): (&String, &Value)| {
+    let directory = |(name, d): (&String, &Value)| {
         let path = d.get("path")?.as_str()?;
         Some((name.clone(), path.to_string()))
     };
-    dependencies.iter().filter_map(folder).collect()
+    dependencies.iter().filter_map(directory).collect()
 }
 
-/// Names of what a package is built from; tests may use more.
+/// The names of a crate's dependencies, without those of its tests.
 fn dependencies(dir: &str) -> Vec<String> {
     let manifest = manifest(dir);
     let of = |section: &str| manifest.get(section).and_then(Value::as_table).cloned();
@@ -85,52 +81,72 @@ fn dependencies(dir: &str) -> Vec<String> {
         .collect()
 }
 
+fn layer(dir: &str) -> usize {
+    let top = dir.split('/').next().unwrap();
+    let found = LAYERS.iter().position(|layer| *layer == top);
+    found.unwrap_or_else(|| panic!("{dir} is in no layer; see LAYERS"))
+}
+
 #[test]
-fn every_package_has_a_layer() {
-    let known: BTreeSet<_> = LAYERS.iter().map(|(dir, ..)| dir.to_string()).collect();
-    assert_eq!(
-        members(),
-        known,
-        "members of the workspace, and LAYERS in this file"
-    );
+fn the_top_level_has_only_known_directories() {
+    for entry in std::fs::read_dir(root()).unwrap().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_crate = entry.path().join("Cargo.toml").exists();
+        let known = LAYERS.contains(&name.as_str()) || OTHER_DIRECTORIES.contains(&name.as_str());
+        assert!(
+            known || !is_crate,
+            "nest the crate {name}/ in one of {LAYERS:?}"
+        );
+    }
 }
 
 #[test]
 fn layers_point_down() {
-    let folders = folders();
-    let layer = |dir: &str| LAYERS.iter().find(|(d, ..)| *d == dir).map(|(_, l, _)| *l);
-    for (dir, own, siblings) in LAYERS {
-        for d in dependencies(dir) {
-            assert!(
-                own > 0 || !NOT_IN_LEAVES.contains(&d.as_str()),
-                "{dir} is a pure leaf, not with {d}"
-            );
-            if let Some(other) = folders.get(&d).and_then(|f| layer(f)) {
-                let fine = other < own || siblings.contains(&d.as_str());
-                assert!(
-                    fine,
-                    "{dir} (layer {own}) must not depend on {d} (layer {other})"
-                );
-            }
+    let directories = directories();
+    for dir in members() {
+        let own = layer(&dir);
+        for used in dependencies(&dir).iter().filter_map(|d| directories.get(d)) {
+            assert!(layer(used) <= own, "{dir} must not depend on {used}");
         }
+    }
+}
+
+#[test]
+fn pure_crates_use_no_io_library() {
+    for dir in PURE_CRATES {
+        for used in dependencies(dir) {
+            let impure = IMPURE_LIBRARIES.contains(&used.as_str());
+            assert!(!impure, "{dir} is pure and must not use {used}");
+        }
+    }
+}
+
+#[test]
+fn the_admin_crates_do_not_link_the_proxy() {
+    for dir in members().iter().filter(|dir| dir.starts_with("admin")) {
+        let used = dependencies(dir);
+        assert!(
+            !used.contains(&"proxy".to_string()),
+            "{dir}: use control::LocalProxy"
+        );
     }
 }
 
 #[test]
 fn shardctl_links_none_of_the_server() {
-    let folders = folders();
-    let mut todo = dependencies("shardctl");
+    let directories = directories();
+    let mut todo = dependencies("admin/shardctl");
     let mut seen = BTreeSet::new();
     while let Some(name) = todo.pop() {
-        if let Some(folder) = folders.get(&name)
+        if let Some(dir) = directories.get(&name)
             && seen.insert(name.clone())
         {
-            todo.extend(dependencies(folder));
+            todo.extend(dependencies(dir));
         }
     }
     let more: Vec<_> = seen
         .iter()
-        .filter(|n| !OF_SHARDCTL.contains(&n.as_str()))
+        .filter(|n| !SHARDCTL_DEPENDENCIES.contains(&n.as_str()))
         .collect();
     assert!(more.is_empty(), "shardctl links {more:?}");
     assert!(seen.contains("catalog"), "{seen:?}");

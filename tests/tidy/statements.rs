@@ -1,5 +1,5 @@
 //! The proxy and the binary write no statements for servers: those are verbs in `shard/src/verbs/`,
-//! definitions in `schema/`, or follow from a plan in `router/`.
+//! definitions in `shard/schema/`, or follow from a plan in `router/`.
 
 use crate::source::{Source, sources, strings};
 

@@ -85,7 +85,7 @@ pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Cata
                 shown::percent(f.errors, f.count),
                 f.last_error
             ),
-            "docs/errors.md says what errors of the proxy mean; others are a server's.",
+            "docs/reference/errors.md says what errors of the proxy mean; others are a server's.",
         ));
     }
     out

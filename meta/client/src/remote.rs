@@ -172,7 +172,7 @@ impl RemoteMeta {
         let cache = self.0.config.cache.as_deref().unwrap_or("".as_ref());
         Err(MetaError::Unavailable(format!(
             "it is at epoch {service}, and this proxy knew {own}: it was restored from a backup. See \
-             docs/backup.md, then remove {}",
+             docs/guides/backup.md, then remove {}",
             cache.display()
         )))
     }

@@ -4,7 +4,7 @@ use errors::ErrorClass;
 use errors::docs::entries;
 use wire::resultset::ResultSet;
 
-/// A row for each refusal, as docs/errors.md names and explains it.
+/// A row for each refusal, as docs/reference/errors.md names and explains it.
 pub(crate) fn rows() -> ResultSet {
     let columns = ["Name", "Error", "Text", "Meaning"];
     let mut set = ResultSet::with_text_columns(&columns);

@@ -1,4 +1,4 @@
-//! docs/sql.md: the statements of golden/examples.txt, sorted by what the planner does with them.
+//! docs/reference/sql-examples.md: the statements of golden/examples.txt, sorted by what the planner does with them.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! What differs between the modes in the table of anomalies of docs/transactions.md: between the commit of
+//! What differs between the modes in the table of anomalies of docs/guides/transactions.md: between the commit of
 //! another shard and that of home, mode `compensating` stops writers there, and no readers.
 
 use super::{MODES, behind, cluster, refused_commit, two_sessions};

@@ -514,7 +514,7 @@ impl Grammar {
             .iter()
             .any(|m| self.settings.contains(m));
         // NULL for a NOT NULL column is an error in a single row and a default in one of several, which a
-        // shard's part need not be (docs/limits.md).
+        // shard's part need not be (docs/reference/mysql-compatibility.md).
         let odd_percent = if lenient && n > 1 { 0 } else { 15 };
         let rows: Vec<_> = (0..n).map(|_| self.row(table, odd_percent)).collect();
         let rows = rows.join(", ");

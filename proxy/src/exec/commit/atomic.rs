@@ -136,7 +136,7 @@ async fn ask(
 }
 
 /// Time for a server to close a lost connection. An XA COMMIT that meets MariaDB in the middle of that is
-/// answered with OK and commits nothing (docs/limits.md). This makes it rare, not impossible.
+/// answered with OK and commits nothing (docs/reference/mysql-compatibility.md). This makes it rare, not impossible.
 const CLOSING: Duration = Duration::from_millis(100);
 
 /// Commits prepared branches whose connections were lost over other ones, so that a client who gets OK reads

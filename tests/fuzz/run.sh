@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs every fuzz target, or those named, for SECONDS each (default 60). Needs stable Rust and a C++
-# compiler. What breaks a target is kept in fuzz/found/; run it again with fuzz/run.sh TARGET FILE.
+# compiler. What breaks a target is kept in tests/fuzz/found/; run it again with tests/fuzz/run.sh TARGET FILE.
 set -euo pipefail
 cd "$(dirname "$0")"
 host=$(rustc -vV | sed -n 's/^host: //p')
@@ -13,7 +13,7 @@ for target in "${@:-packets handshake statements}"; do
   for one in $target; do
     mkdir -p "corpus/$one"
     if [ "$one" = statements ] && [ -z "$(ls corpus/statements)" ]; then
-      grep -v '^--' ../tests/compare/one_shard.sql | grep . | sed 's,^,0,' | split -l 1 -a 4 - corpus/statements/seed-
+      grep -v '^--' ../compare/one_shard.sql | grep . | sed 's,^,0,' | split -l 1 -a 4 - corpus/statements/seed-
     fi
     echo "fuzzing $one for ${SECONDS_EACH:-60} s"
     "target/$host/release/$one" "corpus/$one" -max_total_time="${SECONDS_EACH:-60}" -timeout=10 \

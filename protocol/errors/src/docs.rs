@@ -1,4 +1,4 @@
-//! `docs/errors.md`, made from the catalogue.
+//! `docs/reference/errors.md`, made from the catalogue.
 
 use crate::obstacle::ObstacleEntry;
 use crate::{Cause, Entry, ErrorClass, Obstacle, Retry, RuleObstacle};
@@ -10,7 +10,7 @@ const LINE_CHARS: usize = 110;
 const HEAD: &str = "\
 # Errors
 
-<!-- Made from errors/src by `UPDATE_DOCS=1 cargo test -p shardwright-errors`; do not edit. -->
+<!-- Made from protocol/errors/src by `UPDATE_DOCS=1 cargo test -p shardwright-errors`; do not edit. -->
 
 What the proxy itself answers with an ERR packet. Errors of a shard's server are passed on as they are and
 are not listed. Numbers and SQLSTATEs are MySQL's, so that drivers and frameworks react as they would to one

@@ -14,10 +14,10 @@ area! {
         "SHOW {what} shows the state of one server; say which (SHOW ENGINE INNODB STATUS FROM SHARD s1), or \
          connect to the shard itself (SHOW SHARDS shows its address)";
 
-    /// CREATE USER, GRANT and the like, with what the catalog's users do not have. See docs/shardctl.md.
+    /// CREATE USER, GRANT and the like, with what the catalog's users do not have. See docs/reference/shardctl.md.
     Accounts { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "users here do not have {what}; they have a password, and the rights read, write, ddl and admin on \
-         databases (docs/shardctl.md)";
+         databases (docs/reference/shardctl.md)";
 
     /// SET GLOBAL runs on the servers of all shards, outside of the session.
     SetGlobal = ER_NOT_SUPPORTED_YET, Unsupported, No:

@@ -28,7 +28,7 @@ pub(crate) async fn settle(meta: &dyn MetaService, case: &NameCase) {
     let command = Command::SetNameCase { lower_case };
     if let Err(why) = catalog.apply(&command) {
         return case.refuse(format!(
-            "{why}; see \"Names in lower case\" in docs/configuration.md"
+            "{why}; see \"Names in lower case\" in docs/reference/configuration.md"
         ));
     }
     if let Err(error) = meta.propose(command, Some(catalog.epoch)).await {

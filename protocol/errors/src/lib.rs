@@ -2,7 +2,7 @@
 //!
 //! Layer 0, pure. What a shard's server answers is passed on as it is and is not listed here. Each error is
 //! a variant with its fields, in the file of its area; beside it stand code, SQLSTATE, class, whether a
-//! retry can help, text, and the explanation that `docs/errors.md` is generated from.
+//! retry can help, text, and the explanation that `docs/reference/errors.md` is generated from.
 //!
 //! A new error is a new variant in its area, and `UPDATE_DOCS=1 cargo test -p shardwright-errors`. The ERR
 //! packet is made in one place, `proxy/src/session/stop.rs`.
